@@ -603,7 +603,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 7fdeeb64406bda66
+      SchemaHash: e48ed3bfe39ab5eb
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -113,12 +113,14 @@ function classify(error, isDisconnected) {
     for (const cause of causes) if (cause) chain.add(cause);
   }
   const text = [...chain].map(describe).join(": ").replaceAll("\0", "");
-  return { text, kind: isDisconnected ? "blocked" : "transient", ...[...chain].map(Object).map(meaning).find(Boolean) };
+  const otherwise = isDisconnected ? { kind: "blocked", reason: "CONNECTION" } : { kind: "transient" };
+  return { text, ...([...chain].map(Object).map(meaning).find(Boolean) ?? otherwise) };
 }
 
 function meaning({ kind, wait, reason, code, where }) {
   if (["transient", "permanent", "later", "busy", "group_busy", "blocked", "unrunnable"].includes(kind)) return { kind, wait, reason };
-  if (["40001", "40P01", "55P03", "25006"].includes(code)) return { kind: "blocked" };
+  if (["40001", "40P01", "55P03"].includes(code)) return { kind: "blocked", reason: "LOCK" };
+  if (code === "25006") return { kind: "blocked", reason: "CONNECTION" };
   if (code === "TC002") return { kind: "permanent", reason: "TRANSACTION_ENDED" };
   if (code !== "23505" && code !== "22023") return;
   if (/^.*tailcar_publish\(/.test(where)) return { kind: "permanent", reason: "BAD_EVENT" };

@@ -53,6 +53,18 @@ def test_each_attempt_is_signalled_and_logged_once_and_only_the_death_is_mailed(
     assert "is dead" in mail and "ZeroDivisionError" in mail and "state=FAILED" not in logged
 
 
+def test_death_that_the_process_could_not_foresee_is_mailed(tasks, outbox):
+    tasks.add("plain", attempts=8)
+    # The payload is unreadable, and the job has waited for an hour for a release that can read it.
+    outbox.db.execute("""update tailcar_outbox.job set payload = '{"args": 1}', last_error = 'bad', last_ending = 'bad_payload',
+                                                       unrunnable_count = 85, unrunnable_since = now()""")
+
+    assert tasks.run() == ["DEAD"]
+
+    _, mail = tasks.log().split(MAIL)
+    assert "is dead" in mail
+
+
 def test_mail_that_cannot_be_sent_costs_no_other_task(tasks):
     tasks.add("plain", "settings.EMAIL_BACKEND = 'missing.Backend'; 1 / 0")
     tasks.add("plain")

@@ -128,7 +128,7 @@ def misbehaving(url, driver, kind):
 def try_each_case(outbox, kind, subtests, deliver):
     for name, star in product((name for name, case in CASES.items() if kind == "transaction" or case.get("external")), ("", "*")):
         with subtests.test(name + star):
-            case = CASES[name] | CASES[name].get("python", {})
+            case = CASES[name]
             assert "sql" in case or "says" in case or hasattr(Misbehaviour, name)
             outbox.db.execute("delete from tailcar_outbox.job; delete from tailcar_outbox.lane")
             before = outbox.value("select now()")
@@ -138,13 +138,14 @@ def try_each_case(outbox, kind, subtests, deliver):
             deliver(job_id)
 
             job, state = outbox.job(job_id), WORK.state(outbox.db, name + star)
-            assert (state, job.attempt_count, job.effects) == (case["state"], case["attempts"], case.get("rows", 0)), job.last_error
+            assert (state, job.attempt_count, job.effects) == (case["state"], case["attempts"], 0), job.last_error
             assert outbox.value("select count(paused_until) > 0 from tailcar_outbox.lane") == case.get("paused", False)
             if state == "dead":
                 assert job.dead_reason == case["reason"]
             else:
                 assert case["wait"][0] <= (job.next_attempt_at - before).total_seconds()
                 assert job.wait <= case["wait"][1]
+                assert "cause" not in case or job.last_ending == case["cause"]
 
 
 @pytest.mark.parametrize("kind", ["transaction", "external"])

@@ -103,7 +103,7 @@ def closed_port(monkeypatch):
 @pytest.mark.parametrize("name", sorted(CASES.keys() - OF_A_LIBRARY))
 def test_failure_ends_as_listed(folder, outbox, name):
     """Also the test of `tailcar_fail`, to which the consumer leaves every wait and count."""
-    case = CASES[name] | CASES[name].get("node", {})
+    case = CASES[name]
     job_type = tailcar.JobType("welcome", Work, destination="mail", max_attempts=case.get("max_attempts", 8))
     plain = program_of(name, case)
 
@@ -113,11 +113,12 @@ def test_failure_ends_as_listed(folder, outbox, name):
 
         job = outbox.job(job_id)
         assert outbox.value("select tailcar_outbox.tailcar_job_state(%s)", job_id) == case["state"]
-        assert (job.dead_reason, job.attempt_count, job.effects) == (case.get("reason"), case["attempts"], case.get("rows", 0))
+        assert (job.dead_reason, job.attempt_count, job.effects) == (case.get("reason"), case["attempts"], 0)
         assert not re.search("ReferenceError|SyntaxError|TypeError", job.last_error)
         if case["state"] == "retrying":
             assert (job.next_attempt_at - job.created_at).total_seconds() >= case["wait"][0]
             assert job.wait <= case["wait"][1]
+            assert "cause" not in case or job.last_ending == case["cause"]
         assert outbox.db.execute("delete from tailcar_outbox.lane where pause_count > 0").rowcount == case.get("paused", False)
 
 

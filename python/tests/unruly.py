@@ -26,6 +26,7 @@ TIMED_CALLS = tailcar.JobType("timed-calls", Code, destination="work")
 AWAITS = tailcar.JobType("awaits", Code, destination="work")
 TIMED_AWAITS = tailcar.JobType("timed-awaits", Code, destination="work")
 ISOLATED = tailcar.JobType("isolated", Code, destination="work")
+ENDLESS = tailcar.JobType("endless", Code, destination="work")
 OTHER = tailcar.JobType("other", Code)
 pipeline = tailcar.Pipeline()
 
@@ -61,6 +62,7 @@ async def work_async(job):
 @pipeline.transaction(TIMED, timeout=timedelta(seconds=1))
 @pipeline.transaction(ISOLATED, isolation="serializable")
 @pipeline.external(CALLS)
+@pipeline.external(ENDLESS, timeout=None)
 def work(job, db=None):
     if db:
         db.execute("insert into effect (job_id) values (%s)", [job.id])

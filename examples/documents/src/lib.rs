@@ -55,7 +55,8 @@ impl Payload for Document {
 pub struct NotStarted(pub Document);
 
 impl Payload for NotStarted {
-    const TYPE: JobType = JobType::new("document-not-started").destination("documents");
+    const TYPE: JobType =
+        JobType::new("document-not-started").destination("documents").retry_for(Duration::from_hours(6));
 }
 
 /// Marks the document as failed, unless a redrive has started its workflow meanwhile.

@@ -1,7 +1,5 @@
 //! Announcements: tell the shop that a receipt was sent.
 
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sqlx::{PgConnection, PgPool};
@@ -17,8 +15,7 @@ pub struct Announcement {
 }
 
 impl Payload for Announcement {
-    const TYPE: JobType =
-        JobType::new("announcement").destination("webhooks").retry_for(Duration::from_hours(24));
+    const TYPE: JobType = JobType::new("announcement").destination("webhooks");
 }
 
 #[derive(Clone, Debug)]

@@ -1,6 +1,6 @@
-"""Decides what a handler's exception means for its job: a retry, a wait, or the job's death.
+"""Classifies a handler's exception for `tailcar_fail`, which decides whether its job is retried, waits or dies.
 
-`Failure.of` makes the decision. Errors of the database get special care, since a lock timeout or an outage is not the job's fault
+Errors of the database get special care, since a lock timeout or an outage is not the job's fault
 and should not use up its attempts. The code calls such an error an *obstacle*, and the failure that it causes `blocked`.
 """
 
@@ -22,12 +22,11 @@ TRANSIENT_CLASSES = ("08", "53")
 # These SQLSTATE classes mean a wrong configuration, so they are not transient even if a pooler reports them. 3D is an unknown
 # database, and 42 includes missing permissions.
 MISCONFIGURATION_CLASSES = ("3D", "42")
+# A serialization failure, a deadlock, and a lock that was not available in time.
+CONTENTION_CODES = {"40001", "40P01", "55P03"}
 # These SQLSTATEs are transient, although other codes of their classes are not.
-TRANSIENT_CODES = {
+TRANSIENT_CODES = CONTENTION_CODES | {
     "25006",  # read only: after a failover we are still on the old writer
-    "40001",  # serialization failure
-    "40P01",  # deadlock
-    "55P03",  # lock not available in time
     "57P01",  # the server shuts down
     "57P02",  # the server crashed
     "57P03",  # the server is not up yet
@@ -74,7 +73,7 @@ class Failure:
                 case Retry():
                     return cls("transient", text, cause.after)
                 case Unrunnable():
-                    return cls("unrunnable", text)
+                    return cls("unrunnable", text, reason="BAD_PAYLOAD")
                 case Later():
                     return cls("later", text, cause.after)
                 case Busy():
@@ -88,19 +87,20 @@ class Failure:
                 case CutOff() if not cause.is_own_fault:
                     return cls("blocked", text, reason="DEADLINE")
                 case Stopped():
-                    return cls("transient" if cause.is_own_fault else "blocked", text)
+                    return cls("transient", text) if cause.is_own_fault else cls("blocked", text, reason="SHUTDOWN")
                 case Blocked():
                     return cls("blocked", text)
                 case _ if reason := _refusal(cause):
                     return cls("permanent", text, reason=reason)
         # A lost connection costs the job no attempt only if it was a connection to the outbox's database. Any other database is
         # just another service that the handler calls, and its outage is an ordinary transient failure.
-        is_blocked = is_obstacle(error) and (_spares_connection(error) or has_lost_outbox(error) or is_outbox_lost())
-        return cls("blocked" if is_blocked else "transient", text)
+        if is_obstacle(error) and (_spares_connection(error) or has_lost_outbox(error) or is_outbox_lost()):
+            return cls("blocked", text, reason="LOCK" if sqlstate(error) in CONTENTION_CODES else "CONNECTION")
+        return cls("transient", text)
 
     def with_frames(self, error: BaseException) -> str:
         """Returns the error's text for storing, followed by its traceback. A job that only has to wait gets no traceback."""
-        frames = _storable(last_frames(error)) if self.kind in ("transient", "permanent") else ""
+        frames = _storable(last_frames(error)) if self.kind in ("transient", "permanent") or self.reason == "SHUTDOWN" else ""
         return self.text[: TEXT_MAX - len(frames)] + frames
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from types import EllipsisType
 from typing import Any, Generic, Literal, TypeVar, get_args
 
 from ._forks import await_ending_forks, ending_forks
@@ -16,6 +17,8 @@ P = TypeVar("P")
 Isolation = Literal["read committed", "repeatable read", "serializable"]
 # The isolation levels, ordered from the weakest to the strictest.
 ISOLATIONS: tuple[Isolation, ...] = get_args(Isolation)
+Timeout = timedelta | None | EllipsisType
+"""A handler's timeout, `None` for no limit, or `...` for the worker's default."""
 
 
 @dataclass(frozen=True)
@@ -69,7 +72,7 @@ class Handler:
     function: Callable[..., object]
     has_transaction: bool
     isolation: Isolation | None = None
-    timeout: timedelta | None = None
+    stated_timeout: Timeout = ...
     is_movable: bool = False
     """Whether this handler's jobs may be enqueued for any destination (queue) of the pipeline, as Django tasks may.
 
@@ -92,6 +95,11 @@ class Handler:
         if self.timeout is not None:
             whole_seconds("timeout", self.timeout)
 
+    @property
+    def timeout(self) -> timedelta | None:
+        """The timeout that this library enforces. A worker's default is enforced by its parent process."""
+        return None if self.stated_timeout is ... else self.stated_timeout
+
     def __str__(self) -> str:
         return f"the handler for {self.job_type.name} jobs"
 
@@ -109,6 +117,7 @@ class Handler:
             "has_transaction": self.has_transaction,
             "is_movable": self.is_movable,
             "timeout": timeout,
+            "has_default_timeout": self.stated_timeout is ...,
         }
 
     def check_payload(self, job: Job[Any]) -> None:

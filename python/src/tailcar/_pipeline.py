@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol
 from . import _lifespan
 from ._driver import Driver, Psycopg
 from ._errors import Error
-from ._handler import Handler, Isolation, Job
+from ._handler import Handler, Isolation, Job, Timeout
 from ._hook import Hook
 from ._job_type import JobType, group_name
 from ._lifespan import MakeLifespan
@@ -26,7 +26,7 @@ P = TypeVar("P")
 Db = TypeVar("Db")
 AsyncDb = TypeVar("AsyncDb")
 
-PROTOCOL = 6
+PROTOCOL = 7
 """The version of the pipeline's description and of a worker's messages. It must equal the CLI's `foreign::PROTOCOL`."""
 
 # These keep a handler's own type through its decorator, so that a test can call it, await it, or pass an optional argument.
@@ -97,16 +97,17 @@ class Pipeline(Generic[Db]):
         self._subscriptions: list[dict[str, str]] = []
 
     def transaction(
-        self, job_type: JobType[P], *, isolation: Isolation | None = None, timeout: timedelta | None = None
+        self, job_type: JobType[P], *, isolation: Isolation | None = None, timeout: Timeout = ...
     ) -> TransactionDecorator[P, Db]:
         """Decorates a handler `(job, db)`. What it writes through `db` commits with the job's completion, or not at all.
 
         With SQLAlchemy or Django the handler may be async. `isolation` replaces the level of the service's engine or database.
-        After `timeout` the handler is stopped, which costs its job an attempt.
+        After `timeout` the handler is stopped, which costs its job an attempt. Without one, a worker stops it after 15 minutes, and
+        its job is dead. `None` means no limit.
         """
 
         def add(function: Any) -> Any:
-            handler = Handler(job_type, function, has_transaction=True, isolation=isolation, timeout=timeout)
+            handler = Handler(job_type, function, has_transaction=True, isolation=isolation, stated_timeout=timeout)
             self._driver._check(handler)
             self._add(handler)
             return function
@@ -114,11 +115,11 @@ class Pipeline(Generic[Db]):
         _require_job_type(job_type)
         return add
 
-    def external(self, job_type: JobType[P], *, timeout: timedelta | None = None) -> ExternalDecorator[P]:
+    def external(self, job_type: JobType[P], *, timeout: Timeout = ...) -> ExternalDecorator[P]:
         """Decorates a handler `(job)` whose effects are outside the database, and happen at least once. It may be async."""
 
         def add(function: Any) -> Any:
-            self._add(Handler(job_type, function, has_transaction=False, timeout=timeout))
+            self._add(Handler(job_type, function, has_transaction=False, stated_timeout=timeout))
             return function
 
         _require_job_type(job_type)

@@ -11,18 +11,23 @@ use tailcar::{Backoff, Enqueued, Failure, Identity, JobType, NewJob, WindowRef, 
 use crate::instant;
 
 /// Reads one revision of one news item.
-pub const NEWS: JobType = JobType::new("news");
+pub const NEWS: JobType = timely("news");
 /// Computes the triggers of a window.
-pub const PRICE: JobType = JobType::new("price");
+pub const PRICE: JobType = timely("price");
 /// Explains one revision of one trigger.
-pub const EXPLAIN: JobType = JobType::new("explain");
+pub const EXPLAIN: JobType = timely("explain");
 /// Asks a model for the cause of one trigger.
-pub const CHOOSE: JobType = JobType::new("choose").destination(EXPLAIN.destination);
+pub const CHOOSE: JobType = timely("choose").destination(EXPLAIN.destination);
 /// Tells people of a move. It outlasts an outage of six hours, and is sent within two minutes of its end.
 pub const NOTIFY: JobType = JobType::new("notify")
     .destination(EXPLAIN.destination)
     .max_attempts(400)
     .backoff(Backoff { base: Duration::from_secs(2), cap: Duration::from_mins(2) });
+
+/// A late result is of little use, so such a job is given up after a few minutes of failures.
+const fn timely(name: &'static str) -> JobType {
+    JobType::new(name).max_attempts(8).backoff(Backoff::DEFAULT)
+}
 
 /// One for each destination, in the order in which data flows through them.
 pub const ALL: [JobType; 3] = [NEWS, PRICE, EXPLAIN];

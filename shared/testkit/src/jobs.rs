@@ -20,7 +20,7 @@ pub const LEASE: Duration = Duration::from_mins(1);
 
 /// A job called `name`, not enqueued yet.
 pub fn new_job(name: &str) -> NewJob {
-    let job_type = JobType::new(DESTINATION);
+    let job_type = JobType::new(DESTINATION).max_attempts(8);
     let identity = job_type.identity().text("item_id", name).text("revision", "1");
     NewJob::new(&job_type, identity, json!({"item_id": name, "revision": "1"}))
 }

@@ -7,7 +7,6 @@ import logging
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
-from datetime import timedelta
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -20,7 +19,7 @@ from django.utils import timezone
 from .._errors import Busy, GroupBusy, Later, PayloadError
 from .._failure import explain
 from .._forks import await_ending_forks, ending_forks
-from .._handler import Handler, Job
+from .._handler import Handler, Job, Timeout
 from .._job_type import JobType
 from .._one_line import one_line
 from .framework import Framework, Task, TaskResult, frameworks_of
@@ -76,7 +75,7 @@ class _TaskHandler(Handler):
         mail_admins(record)
 
 
-def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bool, timeout: timedelta | None) -> Handler:
+def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bool, timeout: Timeout) -> Handler:
     progress = _Progress()
 
     def run(job: Job[Arguments], db: BaseDatabaseWrapper | None = None) -> object:
@@ -106,7 +105,7 @@ def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bo
         job_type,
         function,
         atomic,
-        timeout=timeout,
+        stated_timeout=timeout,
         is_movable=True,
         progress=progress,
         signature=_true_signature(task.func),

@@ -60,6 +60,8 @@ class Control:
     is_solo: bool
     ends_within: Callable[[float], bool]
     """Waits between two jobs for up to so many seconds, and returns whether the process has been told to exit."""
+    receive: Callable[[], Message | None]
+    """Waits for the parent's next message about this job, and returns `None` if the process has been told to exit."""
 
 
 class LeaseClock:
@@ -95,6 +97,10 @@ class Attempts(Runner):
         has_transaction = request.pop("has_transaction")
         claim = Claim("RUN", **request)
         handler = self._pipeline._handlers.get(claim.job_type)
+        if claim.dead_reason:
+            _log.found_dead(claim, handler)
+            control.send({"done": {}})
+            return True
         if handler is None or has_transaction != handler.has_transaction:
             snooze = Later(OTHER_CODE.format(claim.job_type))
             _report(claim, Failure("later", str(snooze)), snooze, control)
@@ -164,10 +170,7 @@ class Attempts(Runner):
             if is_obstacle(error):
                 # Reconnect for the next job, since after a failover a session may still lead to a server that is now read-only.
                 self.database.close_all()
-            _report(claim, failure, error, control)
-            # Log the death only after sending the outcome to the worker's parent process, since logging may send a mail, which can
-            # be slow.
-            if _is_fatal(claim, failure, error):
+            if _report(claim, failure, error, control):
                 _log.dead(claim, error, handler)
             return
         # Leave `done` in the buffer, so that the worker's parent process gets it together with the `ready` that follows, and can
@@ -187,9 +190,10 @@ class Attempts(Runner):
             return replace(failure, text=f"{failure.text.rstrip()} ({IDLE_REMEDY.format(idle_max)})")
         if failure.kind == "transient" and failure.wait is None and not _was_stopped(error):
             if self._shutdown.terminated_at >= began:
-                return Failure("blocked", f"its process received SIGTERM, and so probably did its subprocesses: {failure.text}")
+                why = f"its process received SIGTERM, and so probably did its subprocesses: {failure.text}"
+                return Failure("blocked", why, reason="SHUTDOWN")
             if self._shutdown.has_begun and control.stop._is_watched and control.stop.is_set():
-                return Failure("blocked", f"it was stopped because its worker shut down: {failure.text}")
+                return Failure("blocked", f"it was stopped because its worker shut down: {failure.text}", reason="SHUTDOWN")
         return failure
 
     def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
@@ -203,7 +207,8 @@ class Attempts(Runner):
                 connection.execute(EXTEND, {"job_id": claim.job_id, "token": claim.token, "lease": lease})
 
 
-def _report(claim: Claim, failure: Failure, error: BaseException, control: Control) -> None:
+def _report(claim: Claim, failure: Failure, error: BaseException, control: Control) -> bool:
+    """Has the worker's parent process record the failure, and returns whether the database has made the job dead."""
     # Only the parent process learns whether an unrunnable job waits or dies, so it logs that.
     if failure.kind != "unrunnable":
         _log.failed(claim, failure, error)
@@ -213,19 +218,9 @@ def _report(claim: Claim, failure: Failure, error: BaseException, control: Contr
     # with a Unix signal at an arbitrary line, which may leave the handler's threads and programs running. A handler in a thread is
     # only asked to stop, so its process stays intact.
     control.send({"failed": failed | {"was_stopped": control.is_solo and _was_stopped(error)}})
+    answer = control.receive()
+    return bool(answer and answer["recorded"]["is_dead"])
 
 
 def _was_stopped(error: BaseException) -> bool:
     return any(isinstance(cause, Stopped) for cause in causes(error))
-
-
-def _is_fatal(claim: Claim, failure: Failure, error: BaseException) -> bool:
-    """Whether this failure will make the job dead.
-
-    The worker's parent process records the outcome and does not report back, so this process has to predict it for its log.
-    """
-    if failure.kind == "blocked":
-        # A "blocked" failure is not the job's fault, and usually costs no attempt. But a job with `max_attempts=1` never starts
-        # twice, so it dies. If it was stopped or lost its claim, it may have been cancelled instead, so no death is predicted.
-        return claim.max_attempts == 1 and sqlstate(error) != CLAIM_LOST and not _was_stopped(error)
-    return failure.kind == "permanent" or (failure.kind == "transient" and claim.attempt >= claim.max_attempts)

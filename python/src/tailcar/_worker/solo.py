@@ -41,7 +41,7 @@ class SignalClock(LeaseClock):
 
 def serve(request: Message | None, attempts: Attempts, parent: Parent, clock: SignalClock, ready: Callable[[], Message]) -> None:
     has_input = partial(attempts.loop.run_until_readable, parent.descriptor)
-    control = partial(Control, parent.send, clock, attempts.loop, is_solo=True, ends_within=has_input)
+    control = partial(Control, parent.send, clock, attempts.loop, is_solo=True, ends_within=has_input, receive=parent.receive)
     while request and attempts.run(request, control(_stop.StopSignal())):
         parent.send(ready())
         while not has_input(attempts.keep_seconds):

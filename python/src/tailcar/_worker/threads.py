@@ -47,6 +47,7 @@ class _Thread:
     def __init__(self, number: int, attempts: Attempts, parent: Parent, loop: SharedLoop, ready: Callable[[], Message]) -> None:
         self._number, self._attempts, self._parent, self._loop, self._ready = number, attempts, parent, loop, ready
         self._jobs: Queue[_Job | None] = Queue()
+        self._outcomes: Queue[Message | None] = Queue()
         self._current: _Job | None = None
         self._ending = threading.Event()
         # Run the thread in a copy of the current context. A new thread would start with an empty one, and its handlers would miss
@@ -54,12 +55,14 @@ class _Thread:
         self._thread = threading.Thread(target=copy_context().run, args=[self._work], name=f"tailcar-{number}", daemon=True)
 
     def receive(self, message: Message) -> None:
-        """Handles a `run`, `stop` or `ping` message that the worker's parent process has addressed to this thread.
+        """Handles a `run`, `recorded`, `stop` or `ping` message that the worker's parent process has addressed to this thread.
 
         It is called in the main thread.
         """
         if "run" in message:
             self._start(_Job(message["run"], JobLoop(self._loop)))
+        elif "recorded" in message:
+            self._outcomes.put(message)
         elif job := self._current:
             job.loop.when_responsive(lambda: self._send({"pong": {}}))
             if "stop" in message:
@@ -68,6 +71,7 @@ class _Thread:
     def join(self) -> None:
         """Ends the thread after its current job, and waits for that."""
         self._ending.set()
+        self._outcomes.put(None)
         self._jobs.put(None)
         if self._thread.is_alive():
             self._thread.join()
@@ -96,7 +100,9 @@ class _Thread:
         return self._jobs.get()
 
     def _run(self, job: _Job) -> bool:
-        control = Control(self._send, job, job.loop, job.signal, is_solo=False, ends_within=self._ending.wait)
+        control = Control(
+            self._send, job, job.loop, job.signal, is_solo=False, ends_within=self._ending.wait, receive=self._outcomes.get
+        )
         try:
             return self._attempts.run(job.request, control)
         except BaseException as error:

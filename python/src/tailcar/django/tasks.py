@@ -25,7 +25,7 @@ from .._call import Call
 from .._claim import read_death
 from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, frameworks_of
 from .._django.task import ID_LENGTH, Arguments, handler_of
-from .._handler import Death
+from .._handler import Death, Timeout
 from .._job_type import Cancellation, JobType
 from .._log import current_job
 from .._pipeline import Pipeline
@@ -113,7 +113,7 @@ def options(
     retry_for: timedelta | None = None,
     max_attempts: int | None = None,
     max_age: timedelta | None = None,
-    timeout: timedelta | None = None,
+    timeout: Timeout = ...,
     every: str | None = None,
     on_failure: Task[..., Any] | None = None,
 ) -> Callable[[F], F]:
@@ -123,7 +123,7 @@ def options(
     task is enqueued without arguments. `on_failure` is a task that is enqueued with the same arguments whenever this one dies.
     `timeout` is as in `Pipeline.transaction`, and the other options are those of `JobType`.
     """
-    given = {name: value for name, value in locals().items() if value is not None}
+    given = {name: value for name, value in locals().items() if value is not (... if name == "timeout" else None)}
     if on_failure is not None:
         if not hasattr(on_failure, "module_path"):
             raise TypeError(f"on_failure expects a task, not {on_failure!r}: pass the function itself, decorated with @task")
@@ -188,7 +188,7 @@ class _Options:
     retry_for: timedelta = timedelta(days=1)
     max_attempts: int | None = None
     max_age: timedelta | None = None
-    timeout: timedelta | None = None
+    timeout: Timeout = ...
     every: str | None = None
     on_failure: str | None = None
     """The dotted path of the task that is enqueued when this one dies."""

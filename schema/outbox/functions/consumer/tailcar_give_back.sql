@@ -1,5 +1,5 @@
--- Ends the claim of a job that has not succeeded. The job is due again after `delay`, unless it dies. `ending` says
--- what has happened:
+-- Ends the claim of a job that has not succeeded, as tailcar_end_attempt has decided. The job is due again after `delay`, unless it
+-- dies. `ending` is one of these:
 --
 --   retry       The attempt failed. It counts, and the job dies if it was the last.
 --   block       The job was interrupted, for example by a lock or a shutdown. It normally gets its attempt back.

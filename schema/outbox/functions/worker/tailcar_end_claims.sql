@@ -1,6 +1,6 @@
--- Ends many claims of a worker without waiting for any job's row lock, and returns a row for each, in order. Each
--- ending is one that tailcar_give_back accepts, or pause_group (see tailcar_pause_group), complete or confirm. The
--- ending confirm changes nothing: it only asks whether the handler has completed the job in its own transaction.
+-- Ends many claims of a worker without waiting for any job's row lock, and returns a row for each, in order. Each kind is one that
+-- tailcar_end_attempt accepts, with the arguments that follow, or complete or confirm. The kind confirm changes nothing: it only
+-- asks whether the handler has completed the job in its own transaction.
 --
 -- Each outcome is one that tailcar_give_back returns, or `done` if the job has succeeded, or `locked` if another
 -- transaction has locked the job, which is then left unchanged.
@@ -9,10 +9,14 @@ CREATE OR REPLACE FUNCTION tailcar_end_claims(
     holders uuid[],
     attempts integer[],
     generations integer[],
-    endings text[],
-    delays interval[],
+    kinds text[],
     errors text[],
-    reasons text[]
+    waits interval[],
+    reasons text[],
+    starts boolean[],
+    declared_attempts integer[],
+    declared_bases interval[],
+    declared_caps interval[]
 )
  RETURNS TABLE(outcome text, due timestamp with time zone)
  LANGUAGE plpgsql
@@ -25,30 +29,28 @@ declare
     held record;
 begin
     for held in select *
-                  from unnest(job_ids, holders, attempts, generations, endings, delays, errors, reasons)
-                    as asked (id, holder, attempt, generation, ending, delay, error, reason)
+                  from unnest(job_ids, holders, attempts, generations, kinds, errors, waits, reasons, starts, declared_attempts,
+                              declared_bases, declared_caps)
+                    as asked (id, holder, attempt, generation, kind, error, wait, reason, has_started, max_attempts, base, cap)
     loop
         due := null;
         perform from job
-          where job_id = held.id collate "C" and claimed_by = held.holder and held.ending <> 'confirm'
+          where job_id = held.id collate "C" and claimed_by = held.holder and held.kind <> 'confirm'
             for no key update skip locked;
         if not found then
             select case when status = 'SUCCEEDED' then 'done'
-                        when claimed_by = held.holder and held.ending <> 'confirm' then 'locked'
+                        when claimed_by = held.holder and held.kind <> 'confirm' then 'locked'
                    end
               into outcome
               from job
              where job_id = held.id collate "C" and attempt_count = held.attempt and redrive_generation = held.generation;
-        elsif held.ending = 'complete' then
+        elsif held.kind = 'complete' then
             select 'done' into outcome
               from unnest(tailcar_complete(array[held.id], array[held.holder], array[held.attempt], array[held.generation], null));
-        elsif held.ending = 'pause_group' then
-            select * into outcome, due
-              from tailcar_pause_group(held.id, held.holder, held.attempt, held.generation, held.delay, held.error);
         else
             select * into outcome, due
-              from tailcar_give_back(held.id, held.holder, held.attempt, held.generation, held.ending, held.delay, held.error,
-                                     held.reason);
+              from tailcar_end_attempt(held.id, held.holder, held.kind, held.error, held.wait, held.reason, held.has_started,
+                                       held.max_attempts, held.base, held.cap);
         end if;
         outcome := coalesce(outcome, 'lost');
         return next;

@@ -170,6 +170,10 @@ pub fn advice(reason: &str, error: Option<&str>) -> &'static str {
         "JOB_CONFLICT" => {
             "Its handler enqueued a job whose key already exists with different content. Correct the handler, then redrive."
         }
+        "TIMEOUT" => {
+            "Its type states no timeout, and its handler ran past the worker's default. If it is a long job, state a timeout. \
+             Otherwise find the call that hangs. Then redrive."
+        }
         "TRANSACTION_ENDED" => {
             "Its handler committed or rolled back, and any rows that it committed remain. Fix the handler and undo those writes, \
              or a redrive will repeat them. Then redrive."

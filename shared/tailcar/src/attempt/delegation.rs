@@ -13,6 +13,7 @@ use tracing::warn;
 use super::claim::Claim;
 use super::finish::Step;
 use super::host::Host;
+use super::report::Kind;
 use super::{Attempt, Unfinished};
 use crate::process::telemetry::Chain;
 use crate::{Failure, Statement};
@@ -99,6 +100,7 @@ pub(super) async fn confirm_completion(
             let error = match unfinished {
                 Unfinished::Failed(_, failure) => Some(Chain(&failure).to_string()),
                 Unfinished::Unconnected { why, .. } => Some(why),
+                Unfinished::Remote(remote) => Some(remote.report.error),
                 _ => None,
             };
             warn!(parent: &attempt.span, error, "the job is done, but its handler failed or was stopped afterwards");
@@ -113,12 +115,17 @@ pub(super) async fn confirm_completion(
 /// renewals may have caused it, so it becomes `Blocked`, which costs the job no attempt. It stays a failure only if the next
 /// attempt would meet the same conflict. Returns `None` for any other failure.
 fn of_contention(host: &dyn Host, unfinished: &Unfinished) -> Option<Unfinished> {
-    let Unfinished::Failed(stage, Failure::Transient(source)) = unfinished else { return None };
-    let why = Chain(&**source).to_string();
+    let why = match unfinished {
+        Unfinished::Failed(_, Failure::Transient(source)) => Chain(&**source).to_string(),
+        Unfinished::Remote(remote) if remote.report.kind == Kind::Blocked => remote.report.error.clone(),
+        _ => return None,
+    };
     if why.contains(CONCURRENT_UPDATE)
         && let Err(advice) = host.avoid_conflict()
     {
-        return Some(Unfinished::Failed(stage, Failure::transient(format!("{why}: {advice}"))));
+        return Some(Unfinished::Failed("prepare", Failure::transient(format!("{why}: {advice}"))));
     }
-    CONTENTION.iter().any(|message| why.contains(message)).then_some(Unfinished::Blocked(why))
+    let is_unrecognised = matches!(unfinished, Unfinished::Failed(..));
+    (is_unrecognised && CONTENTION.iter().any(|message| why.contains(message)))
+        .then_some(Unfinished::Blocked(why))
 }

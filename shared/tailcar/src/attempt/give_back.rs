@@ -1,11 +1,8 @@
-//! The statements that end a claim whose job was not done. The job then waits for another attempt, or is DEAD.
+//! The statement that ends a claim whose job was not done. The job then waits for another attempt, or is DEAD. Like the statements
+//! in [`finish`](super::finish), it changes the job only if the row still matches the claim.
 //!
-//! Each of them calls the SQL function `tailcar_give_back`, directly or through `tailcar_pause_group`. Like the statements in
-//! [`finish`](super::finish), it changes the job only if the row still matches the claim.
-//!
-//! The claim has already counted the attempt. After a failure of the job itself, [`retry`] leaves it counted, while [`release`],
-//! [`defer`] and [`skip`] subtract it again. So two claims of a job can have the same attempt number. They never have the same
-//! `claimed_by`, so the SQL function still tells them apart.
+//! The claim has already counted the attempt. After a failure of the job itself it stays counted, and otherwise it is subtracted
+//! again. So two claims of a job can have the same attempt number, but they never have the same `claimed_by`.
 //!
 //! A job waits in the outbox, and not in the queue, if its wait is over a minute, if it is in a group, or if its destination is
 //! paused or has a rate. The same statement then makes the job's event NEW again, and the message can be deleted.
@@ -17,7 +14,8 @@ use tokio::time::timeout;
 
 use super::claim::Claim;
 use super::deadline::Deadline;
-use super::end::{End, Interruption, Outcome};
+use super::end::{Arguments, Outcome};
+use super::report::{Kind, Report};
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool;
@@ -25,7 +23,6 @@ use crate::database::retries::Retries;
 use crate::database::watchdog::ANSWER_TIME;
 use crate::fault::FaultPoint;
 use crate::job::DeadReason;
-use crate::job::values::{error_text, interval};
 
 /// The time at the end of an invocation that is reserved for telling the queue what to do with the message.
 const RESERVE: Duration = Duration::from_millis(400);
@@ -57,8 +54,8 @@ impl ClaimEnd {
     /// if the database does not respond, so `Done` and `Unknown` do not occur.
     fn of(outcome: Outcome) -> Self {
         match outcome {
-            Outcome::GivenBack { wait: Some(wait), .. } => Self::Waiting { wait },
-            Outcome::GivenBack { wait: None, .. } => Self::InOutbox,
+            Outcome::GivenBack { is_in_outbox: true, .. } => Self::InOutbox,
+            Outcome::GivenBack { due_in, .. } => Self::Waiting { wait: due_in },
             Outcome::Dead => Self::Dead,
             Outcome::Done | Outcome::Lost | Outcome::Unknown => Self::Lost,
         }
@@ -74,7 +71,7 @@ pub async fn release(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    record(db, claim, &End::Release(delay, Interruption::Other), why).await.map(ClaimEnd::of)
+    fail(db, claim, Report::new(Kind::Blocked, why).wait(delay)).await
 }
 
 /// Ends the claim of a job whose handler has snoozed it, or has reported a busy service. The job runs again after `delay`. This
@@ -85,7 +82,7 @@ pub async fn defer(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    record(db, claim, &End::Defer(delay), why).await.map(ClaimEnd::of)
+    fail(db, claim, Report::new(Kind::Later, why).wait(delay)).await
 }
 
 /// Snoozes the job like [`defer`], and also keeps the other jobs of its group from starting until this job is due again.
@@ -95,7 +92,7 @@ pub async fn pause_group(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    record(db, claim, &End::PauseGroup(delay), why).await.map(ClaimEnd::of)
+    fail(db, claim, Report::new(Kind::GroupBusy, why).wait(delay)).await
 }
 
 /// Ends the claim of a job whose handler was not started, for example because its destination was paused. The job runs again
@@ -106,7 +103,7 @@ pub async fn skip(
     delay: Duration,
     why: &str,
 ) -> Result<ClaimEnd, Error> {
-    record(db, claim, &End::Skip(delay), why).await.map(ClaimEnd::of)
+    fail(db, claim, Report::new(Kind::NotStarted, why).wait(delay)).await
 }
 
 /// Ends the claim of a job whose handler has failed. The job runs again after `delay`, or becomes DEAD with the reason
@@ -117,7 +114,7 @@ pub async fn retry(
     delay: Duration,
     last_error: &str,
 ) -> Result<ClaimEnd, Error> {
-    record(db, claim, &End::Retry(delay), last_error).await.map(ClaimEnd::of)
+    fail(db, claim, Report::new(Kind::Transient, last_error).wait(delay)).await
 }
 
 /// Ends the claim and makes the job DEAD with `reason`. The job does not run again unless an operator redrives it.
@@ -127,17 +124,20 @@ pub async fn bury(
     reason: &DeadReason,
     last_error: &str,
 ) -> Result<ClaimEnd, Error> {
-    record(db, claim, &End::Bury(reason.clone()), last_error).await.map(ClaimEnd::of)
+    fail(db, claim, Report::new(Kind::Permanent, last_error).reason(reason.as_str())).await
 }
 
-/// Ends the claim as `end` asks, like [`record`]. While the database is unavailable it repeats the statement, until just before
-/// the Lambda invocation ends.
+/// Ends the claim of a job whose handler has started, and has ended as `report` says.
+pub async fn fail(db: impl PgExecutor<'_>, claim: &Claim, report: Report) -> Result<ClaimEnd, Error> {
+    record(db, claim, &Arguments::new(report, true, None)).await.map(ClaimEnd::of)
+}
+
+/// Ends the claim. While the database is unavailable it repeats the statement, until just before the Lambda invocation ends.
 pub(super) async fn record_with_retries(
     db: &PgPool,
     deadline: Deadline,
     claim: &Claim,
-    end: &End,
-    why: &str,
+    arguments: &Arguments,
 ) -> Result<Outcome, Error> {
     let left = || deadline.until_end().saturating_sub(RESERVE);
     let mut retries = Retries::lasting(left());
@@ -145,7 +145,7 @@ pub(super) async fn record_with_retries(
         let outcome = async {
             let connection = timeout(left().max(RESERVE), pool::acquire(db)).await;
             let connection = connection.unwrap_or(Err(sqlx::Error::PoolTimedOut))?;
-            let statement = async |db: &mut PgConnection| record(db, claim, end, why).await;
+            let statement = async |db: &mut PgConnection| record(db, claim, arguments).await;
             BoundedPool::whole(db).run_on(connection, left().max(ANSWER_TIME), statement).await
         };
         match outcome.await {
@@ -155,46 +155,27 @@ pub(super) async fn record_with_retries(
     }
 }
 
-/// Ends the claim as `end` asks, and stores `why` as the job's last error.
-async fn record(db: impl PgExecutor<'_>, claim: &Claim, end: &End, why: &str) -> Result<Outcome, Error> {
-    if let End::PauseGroup(delay) = *end {
-        let ended = sqlx::query!(
-            r#"
-            -- give_back::pause_group
-            select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
-              from tailcar_outbox.tailcar_pause_group($1, $2, $3, $4, $5, $6)
-            "#,
-            claim.job_id().as_str(),
-            claim.claimed_by(),
-            claim.attempt_count(),
-            claim.redrive_generation(),
-            interval(delay),
-            error_text(why),
-        );
-        let ended = ended.fetch_one(db).fault_point("give_back::pause_group").await?;
-        return Ok(end.outcome(&ended.outcome, ended.wait_ms));
-    }
-    let (ending, reason) = end.in_sql();
+async fn record(db: impl PgExecutor<'_>, claim: &Claim, arguments: &Arguments) -> Result<Outcome, Error> {
     // A trigger stores the host's name. That is given within an argument, since only that is sure to be evaluated before the call.
     let ended = sqlx::query!(
         r#"
         -- give_back::give_back
         select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
-          from tailcar_outbox.tailcar_give_back(
-                   (select $1::text from tailcar_outbox.tailcar_name_host($9)), $2, $3, $4, $5,
-                   case when $10::interval is null then $6 else tailcar_outbox.tailcar_out_of_time_delay($1, $6, $10) end, $7, $8)
+          from tailcar_outbox.tailcar_end_attempt(
+                   (select $1::text from tailcar_outbox.tailcar_name_host($11)), $2, $3, $4, $5, $6, $7, $8, $9, $10)
         "#,
         claim.job_id().as_str(),
         claim.claimed_by(),
-        claim.attempt_count(),
-        claim.redrive_generation(),
-        ending,
-        interval(end.delay()),
-        error_text(why),
-        reason,
+        arguments.kind.as_str(),
+        arguments.error,
+        arguments.wait,
+        arguments.reason,
+        arguments.has_started,
+        arguments.declared_attempts,
+        arguments.declared_base,
+        arguments.declared_cap,
         RAN_ON.try_with(String::clone).unwrap_or_default(),
-        end.after_crash().map(interval),
     );
     let ended = ended.fetch_one(db).fault_point("give_back::give_back").await?;
-    Ok(end.outcome(&ended.outcome, ended.wait_ms))
+    Ok(Outcome::read(&ended.outcome, ended.wait_ms, Some(arguments.kind)))
 }

@@ -3,6 +3,8 @@
 //! The trait's default methods implement the behaviour in Lambda. A worker overrides most of them, because it has no deadline,
 //! can be interrupted, and records the outcomes of many jobs in one statement.
 
+use std::time::Duration;
+
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
 use sqlx::{PgConnection, PgPool};
@@ -27,6 +29,11 @@ pub(crate) trait Host: Sync {
         Deadline::NONE
     }
 
+    /// How long a handler may run if its type states no timeout. In Lambda the deadline is enough.
+    fn default_timeout(&self) -> Duration {
+        Duration::MAX
+    }
+
     /// Whether a job whose payload cannot be read waits for another release. In a test or a local run there is none, so the job
     /// dies immediately.
     fn expects_other_releases(&self) -> bool {
@@ -43,14 +50,14 @@ pub(crate) trait Host: Sync {
         BoundedPool::whole(&self.pools().main)
     }
 
-    /// Asks the database to end `claim`, and stores `why` as the job's last error unless the job is done. It retries while the
-    /// database is unavailable, because a claim that nobody ends looks like a crash, and costs the job an attempt.
-    fn end<'a>(&'a self, claim: &'a Claim, end: End, why: &'a str) -> BoxFuture<'a, Result<Outcome, Error>> {
+    /// Asks the database to end `claim`. It retries while the database is unavailable, because a claim that nobody ends looks
+    /// like a crash, and costs the job an attempt.
+    fn end<'a>(&'a self, claim: &'a Claim, end: End) -> BoxFuture<'a, Result<Outcome, Error>> {
         let (db, deadline) = (&self.pools().main, self.deadline());
         match end {
             End::Finish(step) => step.with_retries(db, deadline, claim).boxed(),
-            end => {
-                async move { give_back::record_with_retries(db, deadline, claim, &end, why).await }.boxed()
+            End::Fail(arguments) => {
+                async move { give_back::record_with_retries(db, deadline, claim, &arguments).await }.boxed()
             }
         }
     }
@@ -75,7 +82,7 @@ impl dyn Host + '_ {
     /// Completes the job, or only checks whether its handler has, as `step` says. Returns whether the job has succeeded under
     /// `claim`.
     pub async fn finish(&self, claim: &Claim, step: Step) -> Result<bool, Error> {
-        Ok(matches!(self.end(claim, End::Finish(step), "").await?, Outcome::Done))
+        Ok(matches!(self.end(claim, End::Finish(step)).await?, Outcome::Done))
     }
 
     /// Runs `work`, but drops it and returns the reason as soon as the attempt has to stop, for example because its claim is

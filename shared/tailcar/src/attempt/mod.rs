@@ -8,7 +8,7 @@
 //! ```text
 //! claim ──▶ prepare ──▶ transaction: apply + complete ──▶ end
 //!              │    └─▶ without rows: finish ───────────▶ end
-//!              └─ unfinished ──▶ end: retry, release, defer or bury
+//!              └─ unfinished ──▶ end: report it to the database
 //! ```
 //!
 //! | module | purpose |
@@ -18,9 +18,9 @@
 //! | `session`, `own_commit` | lend a connection to `apply`, and notice if `apply` has ended the transaction itself |
 //! | `finish` | the statements that complete jobs |
 //! | `delegation` | handlers that complete their job in a transaction of their own |
-//! | `unfinished`, `policy` | say why a job was not done, and decide whether it is retried, released, snoozed or DEAD |
-//! | `end` | the types for the decision that the database is asked to record, and for what it has recorded |
-//! | `give_back`, `pause` | the statements that end the claim of an unfinished job, and that pause a destination |
+//! | `unfinished`, `report`, `ending` | say why a job was not done, and report that to the database, which decides its fate |
+//! | `end` | the types for what the database is told, and for what it has decided |
+//! | `give_back` | the statement that ends the claim of an unfinished job |
 //! | `host`, `deadline` | what differs between Lambda and a worker |
 //! | `run_time` | measures how long the handler has run |
 
@@ -29,12 +29,12 @@ pub mod claim;
 pub(crate) mod deadline;
 pub(crate) mod delegation;
 pub(crate) mod end;
+mod ending;
 pub mod finish;
 pub mod give_back;
 pub(crate) mod host;
 mod own_commit;
-pub mod pause;
-mod policy;
+pub mod report;
 mod run_time;
 pub(crate) mod session;
 pub(crate) mod transaction;
@@ -42,6 +42,7 @@ pub(crate) mod unfinished;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
@@ -51,19 +52,22 @@ use tracing::{Instrument, Span, info_span};
 
 use self::claim::{Claim, ClaimedJob};
 use self::end::Outcome;
+use self::ending::Ending;
 use self::host::Host;
-use self::policy::Policy;
 pub(crate) use self::unfinished::Unfinished;
 use self::unfinished::Unrunnable;
-use crate::Failure;
 use crate::handler::dispatch::{Dispatch, Effects};
 use crate::handler::hook::Around;
-use crate::job::{Backoff, WindowRef};
+use crate::job::WindowRef;
 use crate::process::telemetry::panic_message;
+use crate::{Failure, JobType};
 
 /// The type of the test jobs that `make smoke` sends through a deployed AWS stack. They have no effect, so every consumer
 /// completes them without calling a handler.
 const SMOKE: &str = "tailcar-smoke";
+
+const STARTED_BEFORE: &str = "not started: its type allows one attempt, and the job has had one";
+const GAVE_UP: &str = "its handler returned after it had been told to stop, so its work may be incomplete";
 
 /// An attempt whose handler has nothing more to do, with its result: `Ok` if the job is done, and otherwise the reason why not.
 pub(crate) type Ended = (Attempt, Result<(), Unfinished>);
@@ -72,10 +76,14 @@ pub(crate) type Ended = (Attempt, Result<(), Unfinished>);
 pub(crate) struct Attempt {
     pub claim: Claim,
     pub claimed_at: Instant,
-    /// The backoff between retries of the job's type. It is the default backoff until the job's handler has been looked up.
-    pub backoff: Backoff,
-    /// The timeout of the job's type, or [`Duration::MAX`] if the type has none.
+    /// The type that the job's handler declares, once that handler has been looked up.
+    job_type: Option<JobType>,
+    /// How long the handler may run, or [`Duration::MAX`] for any time.
     pub timeout: Duration,
+    /// Whether `timeout` is the host's default, since the job's type states none.
+    is_default_timeout: bool,
+    /// Whether the handler's `apply` has begun.
+    has_applied: AtomicBool,
     /// Whether the handler has a `prepare`, and so may have done external work that no rollback undoes.
     pub has_prepared: bool,
     /// The tracing span that adds the job's id, the attempt's number and the message's id to every log line of this attempt.
@@ -105,8 +113,10 @@ impl Attempt {
         Self {
             claim: job.claim.clone(),
             claimed_at: Instant::now(),
-            backoff: Backoff::DEFAULT,
+            job_type: None,
             timeout: Duration::MAX,
+            is_default_timeout: false,
+            has_applied: false.into(),
             has_prepared: false,
             span,
             around: Around::default(),
@@ -142,14 +152,14 @@ impl Attempt {
     /// hook. If `done` is an error, it also ends the claim, so that the job runs again later or becomes DEAD.
     pub(crate) async fn end(&self, host: &dyn Host, done: Result<(), Unfinished>) -> Outcome {
         self.claim.stop().set();
-        match done.map_err(Unfinished::or_process_error) {
+        match done {
             Ok(()) => {
                 self.around.end(None);
                 Outcome::Done
             }
             Err(unfinished) => {
                 unfinished.as_failure(|failure| self.around.end(Some(failure)));
-                Box::pin(Policy { host, attempt: self }.after(unfinished).instrument(self.span.clone())).await
+                Box::pin(Ending { host, attempt: self }.after(unfinished).instrument(self.span.clone())).await
             }
         }
     }
@@ -157,7 +167,7 @@ impl Attempt {
     async fn run_handler<'d>(
         mut self,
         handlers: &Arc<impl Dispatch + ?Sized + 'd>,
-        claimed: ClaimedJob,
+        mut claimed: ClaimedJob,
         host: &dyn Host,
     ) -> Result<Ready<'d>, (Self, Unfinished)> {
         self.around = Around::begin(handlers.hook(), &claimed);
@@ -165,10 +175,23 @@ impl Attempt {
             Ok(handler) => handler,
             Err(failure) => return Err((self, Unfinished::Failed("prepare", failure))),
         };
-        self.backoff = handler.job_type().backoff;
+        let job_type = *self.job_type.insert(handler.job_type());
+        // The job may have been written while its type had more attempts.
+        if job_type.max_attempts == 1 {
+            if self.claim.attempt_count() > 1 {
+                return Err((
+                    self,
+                    Unfinished::Failed("prepare", Failure::permanent("ATTEMPTS_EXHAUSTED", STARTED_BEFORE)),
+                ));
+            }
+            self.claim.limit_to_one_attempt();
+            claimed.claim.limit_to_one_attempt();
+            claimed.max_attempts = 1;
+        }
         self.has_prepared = handler.prepares();
-        let timeout_of_type = handlers.timeout_of(&claimed.job_type).or(handler.job_type().timeout);
-        self.timeout = timeout_of_type.unwrap_or(Duration::MAX);
+        let stated = handlers.timeout_of(&claimed.job_type).or(job_type.timeout);
+        (self.timeout, self.is_default_timeout) =
+            (stated.unwrap_or(host.default_timeout()), stated.is_none());
         let window = claimed.window.clone();
         let prepare = self.around.run(caught(handler.prepare(claimed)));
         let (began, deadline) = (Instant::now(), host.deadline());
@@ -184,13 +207,13 @@ impl Attempt {
         self.claim.stop().set_after(deadline.remaining());
         let prepared_in = began.elapsed();
         self.claim.run_time().set(prepared_in);
-        let unfinished = match prepared {
+        let unfinished = match prepared.map(|prepared| self.unless_told_to_stop(prepared)) {
             Ok(Ok(effects)) => return Ok(Ready { attempt: self, window, effects, prepared_in }),
             Ok(Err(mut failure)) if !self.is_reaction_to_stop(&failure, prepared_in >= limit) => {
                 if !host.expects_other_releases() {
                     failure = Unrunnable::without_other_releases(failure);
                 }
-                Unfinished::Failed("prepare", failure).of_other_connection()
+                Unfinished::of_prepare(failure)
             }
             _ if prepared_in >= self.timeout => self.timed_out("prepare"),
             _ => Unfinished::cut_off("prepare", prepared_in),
@@ -205,8 +228,34 @@ impl Attempt {
         is_late && self.claim.stop().is_watched() && matches!(failure, Failure::Transient(_))
     }
 
+    /// A handler that has read its stop signal as set has probably left a loop early, so its success counts as a failure.
+    fn unless_told_to_stop<T>(&self, result: Result<T, Failure>) -> Result<T, Failure> {
+        result.and_then(|value| {
+            if self.claim.stop().was_seen() { Err(Failure::transient(GAVE_UP)) } else { Ok(value) }
+        })
+    }
+
     pub(crate) fn timed_out(&self, stage: &'static str) -> Unfinished {
-        Unfinished::Failed(stage, Failure::transient(unfinished::TimedOut(self.timeout)))
+        if !self.is_default_timeout {
+            return Unfinished::Failed(stage, Failure::transient(unfinished::TimedOut(self.timeout)));
+        }
+        // The job may simply be long. Retrying it would then repeat its effects for a day, and it would never finish.
+        let why = format!(
+            "it was stopped at the worker's default timeout of {:?}: state a timeout with `JobType::timeout`, or `no_timeout`, \
+             and redrive the job",
+            self.timeout
+        );
+        Unfinished::Failed(stage, Failure::permanent("TIMEOUT", why))
+    }
+
+    /// Whether any of the handler's code has run.
+    fn has_started(&self) -> bool {
+        self.has_prepared || self.has_applied.load(Ordering::Relaxed)
+    }
+
+    /// Whether `apply` must not run again after a rollback. That is so if it is the whole handler of a job with one attempt.
+    pub(crate) fn applies_once(&self) -> bool {
+        self.claim.is_only_attempt() && !self.has_prepared
     }
 }
 
@@ -222,9 +271,16 @@ impl Ready<'_> {
         // The stored run time covers only `prepare` so far. It is cleared, so that it reads as unknown, and not as too short, if
         // this future is dropped during `apply`.
         self.attempt.claim.run_time().clear();
+        self.attempt.has_applied.store(true, Ordering::Relaxed);
         let applied = apply.instrument(self.attempt.span.clone()).await;
         self.attempt.claim.run_time().set(self.prepared_in + began.elapsed());
-        applied.map_err(|failure| Unfinished::Failed("apply", failure))
+        self.attempt.unless_told_to_stop(applied).map_err(|failure| {
+            if self.attempt.is_reaction_to_stop(&failure, began.elapsed() >= self.time_to_apply()) {
+                self.attempt.timed_out("apply")
+            } else {
+                Unfinished::Failed("apply", failure)
+            }
+        })
     }
 }
 

@@ -118,13 +118,14 @@ impl<'a, 'd> Transaction<'a, 'd> {
     /// Creates the transaction of `jobs`. There must be at least one, and all must have the same [`FinishMode`], which sets the
     /// isolation level.
     pub(crate) fn of(jobs: impl IntoIterator<Item = &'a Ready<'d>>) -> Self {
+        let jobs: Vec<_> = jobs.into_iter().collect();
         Self {
-            jobs: jobs.into_iter().collect(),
+            names_its_claim: jobs[0].attempt.applies_once(),
+            jobs,
             settings: "",
             last: 0,
             interruption: None,
             expects_savepoint: true,
-            names_its_claim: false,
             is_chained: false,
         }
     }
@@ -136,7 +137,7 @@ impl<'a, 'd> Transaction<'a, 'd> {
 
     /// Makes the transaction store the claim's token in the setting `tailcar.claim`. The database then recognises the job's own
     /// handler, and refuses to let it cancel that job. This is not the default, since a `SET` makes RDS Proxy pin the connection,
-    /// which it can then no longer share between clients.
+    /// which it can then no longer share between clients. A job that gets no second try always does it.
     pub(crate) fn naming_its_claim(self) -> Self {
         Self { names_its_claim: true, ..self }
     }

@@ -1,20 +1,22 @@
-//! The reasons why an attempt can end without completing its job. `policy` decides what each of them means for the job.
+//! The reasons why an attempt can end without completing its job. `ending` reports them to the database.
 
 use std::time::Duration;
 
+use super::report::Remote;
 use crate::Failure;
 use crate::job::error::Obstacle;
 use crate::process::telemetry::Chain;
 
 pub(super) const NO_TIME: &str = "not started: its invocation had too little time left";
+pub(super) const BACKEND_GONE: &str = "its transaction lost the database connection";
 
 #[derive(Debug)]
 pub(crate) enum Unfinished {
     /// Something outside the job, such as a lock or a lost connection, has kept the attempt from finishing. The job is not at
     /// fault.
     Blocked(String),
-    /// The child process that ran the handler has stopped responding, perhaps because of another of its jobs.
-    Stalled(String),
+    /// The handler has run in a child process, and has not succeeded there.
+    Remote(Box<Remote>),
     /// The handler was stopped because its Lambda invocation was about to time out. The other jobs of the batch may have used up
     /// the time. The first text names the stage.
     CutOff(&'static str, String),
@@ -45,28 +47,11 @@ pub(crate) enum Unfinished {
     TransactionEnded,
 }
 
-/// Why an attempt in one of a worker's child processes has ended, if the handler itself has not returned a failure.
-#[derive(Debug, thiserror::Error)]
-pub enum ProcessError {
-    /// A lock, a lost connection or a shutdown has interrupted the attempt. The job is not at fault.
-    #[error("{0}")]
-    Blocked(String),
-    /// The process has died or was killed. This uses up an attempt, and the job's next attempt runs apart from new jobs.
-    #[error("{0}")]
-    Crashed(String),
-    /// The process has stopped responding. This uses up no attempt, but the job's next attempt runs apart from new jobs.
-    #[error("{0}")]
-    Stalled(String),
-    /// The job's handler has not begun, for this reason.
-    #[error("{0}")]
-    NotStarted(&'static str),
+pub(super) fn transaction_ended() -> Failure {
+    let why = "its apply committed or rolled back the transaction: fix the handler, check which rows exist, then redrive or \
+               dismiss the job";
+    Failure::permanent("TRANSACTION_ENDED", why)
 }
-
-/// The error of a failed attempt that a worker's child process has already logged, with its traceback and whether the job has
-/// become DEAD. This type keeps the worker from logging it again.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Logged(pub String);
 
 #[derive(Debug, thiserror::Error)]
 #[error("it was stopped at its type's timeout of {0:?}")]
@@ -110,12 +95,6 @@ impl From<Unrunnable> for Failure {
     }
 }
 
-impl From<ProcessError> for Failure {
-    fn from(error: ProcessError) -> Self {
-        Self::transient(error)
-    }
-}
-
 impl Unfinished {
     pub(crate) fn blocked(error: impl std::error::Error + 'static) -> Self {
         Self::Blocked(Chain(&error).to_string())
@@ -148,13 +127,26 @@ impl Unfinished {
         }
     }
 
-    pub(super) fn or_process_error(self) -> Self {
-        let Self::Failed(_, Failure::Transient(source)) = &self else { return self };
-        match source.downcast_ref() {
-            Some(ProcessError::Blocked(why)) => Self::Blocked(why.clone()),
-            Some(ProcessError::NotStarted(why)) => Self::Skipped(why),
-            Some(ProcessError::Stalled(why)) => Self::Stalled(why.clone()),
-            Some(ProcessError::Crashed(_)) | None => self,
+    /// Returns the failure of a handler's `prepare`. For a handler in a child process, that wraps the child's report.
+    pub(super) fn of_prepare(failure: Failure) -> Self {
+        match failure {
+            Failure::Transient(source) => source.downcast().map_or_else(
+                |source| Self::Failed("prepare", Failure::Transient(source)).of_other_connection(),
+                Self::Remote,
+            ),
+            failure => Self::Failed("prepare", failure),
+        }
+    }
+
+    /// The stage under which logs and metrics count a failed attempt.
+    pub(super) fn stage(&self) -> &'static str {
+        match self {
+            Self::CutOff(stage, _)
+            | Self::OutOfTime { stage, .. }
+            | Self::Failed(stage, _)
+            | Self::Unconnected { stage, .. } => stage,
+            Self::TransactionEnded => "apply",
+            _ => "prepare",
         }
     }
 
@@ -162,11 +154,9 @@ impl Unfinished {
     pub(super) fn as_failure(&self, show: impl FnOnce(&Failure)) {
         let why = match self {
             Self::Failed(_, failure) => return show(failure),
-            Self::TransactionEnded => {
-                return show(&Failure::permanent("TRANSACTION_ENDED", "its handler ended the transaction"));
-            }
+            Self::TransactionEnded => return show(&transaction_ended()),
+            Self::Remote(remote) => &remote.report.error,
             Self::Blocked(why)
-            | Self::Stalled(why)
             | Self::CutOff(_, why)
             | Self::OutOfTime { why, .. }
             | Self::Stopped(why)
@@ -174,7 +164,7 @@ impl Unfinished {
             | Self::Unconnected { why, .. } => why.as_str(),
             Self::Skipped(why) | Self::PutBack(why) => why,
             Self::NoTime => NO_TIME,
-            Self::BackendGone => "its transaction lost the database connection",
+            Self::BackendGone => BACKEND_GONE,
             Self::Lost => "its claim was lost",
         };
         show(&Failure::transient(why));

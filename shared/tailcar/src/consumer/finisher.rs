@@ -216,6 +216,7 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         // job. Try again with the claim's token in a setting of the transaction, which makes the database refuse that
         // cancellation.
         if matches!(done, Err(Aborted::Unfinished(Unfinished::Lost)))
+            && !ready.attempt.applies_once()
             && claim::is_held(self.host, &ready.attempt.claim).await
         {
             done = self.transact(begun, Transaction::of(jobs).naming_its_claim(), Duration::MAX).await;

@@ -168,7 +168,7 @@ impl<'b, 'd> Round<'b, 'd> {
             batch.progress().unstarted.push(delivery);
             return None;
         }
-        if is_put_back && matches!(outcome, Outcome::GivenBack { wait: Some(_), .. }) {
+        if is_put_back && matches!(outcome, Outcome::GivenBack { is_in_outbox: false, .. }) {
             batch.progress().put_back.push(delivery);
             return None;
         }

@@ -20,8 +20,8 @@ pub enum Failure {
     /// The job may succeed later. It is retried after its type's backoff, until it has no attempts left.
     ///
     /// A lock timeout, a deadlock, a serialization failure or a missing connection to the job's database is not the job's fault,
-    /// so only every 20th such error in a row counts as an attempt. The exception is a job that is allowed only one attempt. If
-    /// its work outside the database may have begun, even such an error uses that attempt up, so that the work is not repeated.
+    /// so only every 20th such error in a row counts as an attempt. The exception is a job that is allowed only one attempt. Once
+    /// its handler has started, even such an error uses that attempt up, so that its work is not repeated.
     Transient(Box<dyn Error + Send + Sync>),
     /// The job will never succeed. It becomes DEAD with `reason`, without further attempts.
     Permanent {

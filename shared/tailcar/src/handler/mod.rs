@@ -134,7 +134,7 @@ pub trait Handler: Send + Sync {
     /// meanwhile.
     ///
     /// Set a timeout on everything that it waits for, or use [`JobType::timeout()`]. Otherwise it is stopped only a second before
-    /// the Lambda function's timeout, and a worker has no limit.
+    /// the Lambda function's timeout, or after 15 minutes in a worker.
     fn prepare(
         &self,
         job: &Job<Self::Payload>,

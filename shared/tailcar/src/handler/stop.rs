@@ -9,13 +9,19 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 /// A signal that is set when an attempt should end. [`Job::stop_signal`](crate::Job::stop_signal) returns it.
+///
+/// Once a handler has found it set, the attempt cannot succeed, whatever the handler returns.
 #[derive(Clone, Debug)]
 pub struct StopSignal(Stop);
 
 impl StopSignal {
     /// Whether the handler should stop now. This can be called from any thread.
     pub fn is_set(&self) -> bool {
-        self.0.left().is_zero()
+        let is_set = self.0.left().is_zero();
+        if is_set {
+            self.0.0.was_seen.store(true, Ordering::SeqCst);
+        }
+        is_set
     }
 
     /// Waits until the signal is set.
@@ -42,6 +48,7 @@ struct Shared {
     at: Mutex<Option<Instant>>,
     changed: Notify,
     is_watched: AtomicBool,
+    was_seen: AtomicBool,
 }
 
 impl Stop {
@@ -54,6 +61,11 @@ impl Stop {
     /// was told to, and not that its work failed.
     pub(crate) fn is_watched(&self) -> bool {
         self.0.is_watched.load(Ordering::Relaxed)
+    }
+
+    /// Whether the handler has found the signal set.
+    pub(crate) fn was_seen(&self) -> bool {
+        self.0.was_seen.load(Ordering::SeqCst)
     }
 
     pub(crate) fn set(&self) {

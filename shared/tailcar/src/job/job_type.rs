@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use super::{Backoff, Identity};
 
-/// Default number of attempts.
-const MAX_ATTEMPTS: i32 = 8;
+/// How long a failing job is retried by default, so that an outage overnight kills none.
+const RETRY_FOR: Duration = Duration::from_hours(24);
 /// The longest wait that [`JobType::retry_for`] chooses.
 const WAIT_MAX: Duration = Duration::from_hours(1);
 
@@ -42,23 +42,24 @@ pub struct JobType {
     pub max_age: Option<Duration>,
     /// The wait after a transient failure.
     pub backoff: Backoff,
-    /// How long the handler may run in one attempt, or `None` for no limit.
+    /// How long the handler may run in one attempt. With `None`, a worker's default timeout applies.
     pub timeout: Option<Duration>,
 }
 
 impl JobType {
-    /// Declares the job type `name`. Its jobs go to the destination of the same name, and have 8 attempts, the default backoff
-    /// and neither a maximum age nor a timeout.
+    /// Declares the job type `name`. Its jobs go to the destination of the same name, are [retried for](Self::retry_for) a day,
+    /// and have no maximum age.
     pub const fn new(name: &'static str) -> Self {
         assert!(!name.is_empty(), "a job type needs a name");
         Self {
             name,
             destination: name,
-            max_attempts: MAX_ATTEMPTS,
+            max_attempts: 1,
             max_age: None,
             backoff: Backoff::DEFAULT,
             timeout: None,
         }
+        .retry_for(RETRY_FOR)
     }
 
     /// Sends the jobs to `destination`, instead of the destination that is named after the type.
@@ -128,6 +129,11 @@ impl JobType {
         Self { timeout: Some(timeout), ..self }
     }
 
+    /// Lets a worker run the handler for any length of time, instead of stopping it at the worker's default timeout.
+    pub const fn no_timeout(self) -> Self {
+        self.timeout(Duration::MAX)
+    }
+
     /// Starts the identity of a job of this type: the fields whose hash is the job's id. Add the fields that tell this job from
     /// others.
     ///
@@ -159,8 +165,8 @@ mod tests {
     #[test]
     fn type_without_a_word_more_has_the_defaults_of_the_protocol() {
         let plain = JobType::new("mail");
-        assert_eq!((plain.destination, plain.max_attempts, plain.max_age), ("mail", 8, None));
-        assert_eq!(plain.backoff, Backoff::default());
+        assert_eq!((plain.destination, plain.max_attempts, plain.max_age), ("mail", 59, None));
+        assert_eq!(plain.backoff, Backoff { cap: Duration::from_hours(1), ..Backoff::DEFAULT });
     }
 
     #[test]

@@ -237,7 +237,7 @@ impl Pipeline {
     /// runs in the job's transaction. Time that the job spends waiting before either of them, as for a database connection, does
     /// not count.
     ///
-    /// Without a timeout, a worker lets a handler run for any length of time. In Lambda, the function's own timeout always
+    /// Without a timeout, a worker stops a handler after 15 minutes, and its job is dead. In Lambda, the function's own timeout always
     /// applies as well.
     #[track_caller]
     pub fn timeout(mut self, job_type: &str, timeout: Duration) -> Self {

@@ -1,6 +1,7 @@
 //! The state that all destinations of one worker share, and that each job's task can reach.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::claims::Exclusion;
 use super::leases::Leases;
@@ -22,6 +23,7 @@ pub(super) struct Context {
     /// The share of the pool for the worker's own statements, such as claims and completions. Only the renewal of leases has a
     /// separate connection.
     pub statements: BoundedPool,
+    pub default_timeout: Duration,
 }
 
 impl Context {
@@ -31,6 +33,7 @@ impl Context {
         leases: Leases,
         permits: Permits,
         status: Arc<Status>,
+        default_timeout: Duration,
     ) -> Self {
         Self {
             pools,
@@ -41,6 +44,7 @@ impl Context {
             poller: Poller::default(),
             recorder: Recorder::default(),
             statements,
+            default_timeout,
         }
     }
 }

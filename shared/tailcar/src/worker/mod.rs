@@ -182,6 +182,13 @@ impl Worker {
         self
     }
 
+    /// How long a handler may run if its type states no [timeout](crate::JobType::timeout()). By default 15 minutes. A job that
+    /// reaches it is dead with the reason `TIMEOUT`.
+    pub fn default_timeout(mut self, timeout: Duration) -> Self {
+        self.options.default_timeout = timeout;
+        self
+    }
+
     /// How long running jobs may go on after the signal to stop. By default 20 s.
     pub fn grace(mut self, grace: Duration) -> Self {
         self.options.grace = grace;

@@ -27,6 +27,7 @@ pub(super) struct Options {
     pub received: BTreeMap<String, String>,
     /// The URL of each of the pipeline's event queues that this worker sends to.
     pub sent: BTreeMap<String, String>,
+    pub default_timeout: Duration,
     pub grace: Duration,
     /// How long handlers that run in child processes get to stop, once the `grace` time of a shutdown is over.
     pub stop_time: Duration,
@@ -43,6 +44,7 @@ impl Default for Options {
             queues: BTreeMap::new(),
             received: BTreeMap::new(),
             sent: BTreeMap::new(),
+            default_timeout: Duration::from_mins(15),
             // Kubernetes and ECS kill a process 30 s after they have asked it to stop. This leaves 10 s to release the unfinished
             // jobs.
             grace: Duration::from_secs(20),
@@ -98,6 +100,9 @@ impl Options {
         {
             mistakes
                 .push(format!("concurrency for {name} must be between 1 and {CONCURRENCY_MAX}, got {jobs}"));
+        }
+        if self.default_timeout.is_zero() {
+            mistakes.push("the default timeout must be greater than zero".to_owned());
         }
         if !(Duration::from_secs(1)..=Duration::from_hours(1)).contains(&self.lease) {
             mistakes.push("the lease must be between one second and one hour".to_owned());

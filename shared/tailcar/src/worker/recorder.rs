@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use sqlx::PgConnection;
+use sqlx::postgres::types::PgInterval;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -18,13 +19,12 @@ use super::status::Status;
 use crate::Error;
 use crate::api::workers;
 use crate::attempt::claim::Claim;
-use crate::attempt::end::{End, Outcome};
-use crate::attempt::finish::Guards;
+use crate::attempt::end::{Arguments, End, Outcome};
+use crate::attempt::finish::{Guards, Step};
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::retries::Retries;
 use crate::fault::FaultPoint;
 use crate::job::Backoff;
-use crate::job::values::{error_text, interval};
 use crate::process::telemetry::Chain;
 
 /// The most outcomes that one statement records. If each has an error text of 2,000 characters, the statement is about a megabyte
@@ -40,9 +40,22 @@ const LOCKED: Backoff = Backoff { base: Duration::from_millis(50), cap: Duration
 struct Request {
     claim: Claim,
     end: End,
-    error: String,
     found_locked: Arc<Notify>,
     reply: oneshot::Sender<Result<Outcome, Error>>,
+}
+
+impl Request {
+    fn kind(&self) -> &'static str {
+        match &self.end {
+            End::Finish(Step::Complete) => "complete",
+            End::Finish(Step::Confirm) => "confirm",
+            End::Fail(failed) => failed.kind.as_str(),
+        }
+    }
+
+    fn failed(&self) -> Option<&Arguments> {
+        if let End::Fail(failed) = &self.end { Some(failed) } else { None }
+    }
 }
 
 #[derive(Default)]
@@ -58,14 +71,12 @@ impl Recorder {
         &self,
         claim: &Claim,
         end: End,
-        why: &str,
         found_locked: &Arc<Notify>,
     ) -> Result<Outcome, Error> {
         let (reply, recorded) = oneshot::channel();
         self.queue().push_back(Request {
             claim: claim.clone(),
             end,
-            error: error_text(why),
             found_locked: Arc::clone(found_locked),
             reply,
         });
@@ -165,24 +176,26 @@ fn reply_unless_locked((request, outcome): (Request, Option<Outcome>)) -> Option
 /// Returns an outcome for each request; `None` if its job is locked.
 async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Option<Outcome>>, Error> {
     let guards = Guards::of(&batch.iter().map(|request| &request.claim).collect::<Vec<_>>());
-    let (words, reasons): (Vec<_>, Vec<_>) = batch.iter().map(|request| request.end.in_sql()).collect();
-    let (delays, errors): (Vec<_>, Vec<_>) =
-        batch.iter().map(|request| (interval(request.end.delay()), &*request.error)).collect();
     let rows = sqlx::query!(
         r#"
         -- recorder::end_claims
         select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
           from tailcar_outbox.tailcar_end_claims(
-                   (select $1::text[] from pg_catalog.set_config('tailcar.ran_on', $9, true)), $2, $3, $4, $5, $6, $7, $8)
+                   (select $1::text[] from pg_catalog.set_config('tailcar.ran_on', $13, true)),
+                   $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)
         "#,
         &guards.job_ids as &[&str],
         &guards.claimed_by,
         &guards.attempt_counts,
         &guards.redrive_generations,
-        &words as &[&str],
-        &delays,
-        &errors as &[&str],
-        &reasons as &[Option<&str>],
+        &batch.iter().map(Request::kind).collect::<Vec<_>>() as &[&str],
+        &column(batch, |failed| Some(failed.error.as_str())) as &[Option<&str>],
+        &column(batch, |failed| failed.wait) as &[Option<PgInterval>],
+        &column(batch, |failed| failed.reason.as_deref()) as &[Option<&str>],
+        &column(batch, |failed| Some(failed.has_started)) as &[Option<bool>],
+        &column(batch, |failed| failed.declared_attempts) as &[Option<i32>],
+        &column(batch, |failed| failed.declared_base) as &[Option<PgInterval>],
+        &column(batch, |failed| failed.declared_cap) as &[Option<PgInterval>],
         workers::name(&whoami::hostname().unwrap_or_default(), std::process::id().into()),
     );
     let rows = rows.fetch_all(db).fault_point("recorder::end_claims").await?;
@@ -192,7 +205,12 @@ async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Opti
         crate::job::wake::wake_in_background();
     }
     let outcomes = batch.iter().zip(&rows).map(|(request, row)| {
-        (row.outcome != "locked").then(|| request.end.outcome(&row.outcome, row.wait_ms))
+        (row.outcome != "locked")
+            .then(|| Outcome::read(&row.outcome, row.wait_ms, request.failed().map(|failed| failed.kind)))
     });
     Ok(outcomes.collect())
+}
+
+fn column<'a, T>(batch: &'a [Request], field: impl Fn(&'a Arguments) -> Option<T>) -> Vec<Option<T>> {
+    batch.iter().map(|request| request.failed().and_then(&field)).collect()
 }

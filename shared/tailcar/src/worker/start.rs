@@ -101,7 +101,14 @@ pub(super) async fn start(
     let permits = Permits::new(usize::try_from(connections / 2)?, &names, &writers);
     let (statements, upkeep_pool) = own_connections(db, !writers.is_empty())?;
     let leases = Leases::new(options.lease, server);
-    let context = Arc::new(Context::new(pools.clone(), statements, leases, permits, Arc::clone(status)));
+    let context = Arc::new(Context::new(
+        pools.clone(),
+        statements,
+        leases,
+        permits,
+        Arc::clone(status),
+        options.default_timeout,
+    ));
     let heartbeat = Heartbeat::new(&context, options, &names);
     let mut destinations = Vec::new();
     for router in routed {

@@ -6,7 +6,7 @@ use testkit::template::assert_job_types;
 const MAIL: JobType = JobType::new("mail");
 const TEMPLATE: &str = r#"
       QueueName: !Sub ${AWS::StackName}-mail
-      RedrivePolicy: { deadLetterTargetArn: !GetAtt Dead.Arn, maxReceiveCount: 20 }
+      RedrivePolicy: { deadLetterTargetArn: !GetAtt Dead.Arn, maxReceiveCount: 62 }
       QueueName: !Sub ${AWS::StackName}-mail-dead-letter
           QUEUE_URLS: !Sub '{"mail": "${MailQueue}"}'
           QUEUE_URLS: !Sub >-
@@ -37,7 +37,7 @@ fn destination_that_one_mapping_leaves_out_is_found() {
 }
 
 #[test]
-#[should_panic(expected = "mail jobs are tried 18 times, maxReceiveCount is 20")]
+#[should_panic(expected = "mail jobs are tried 60 times, maxReceiveCount is 62")]
 fn queue_that_gives_up_before_its_jobs_do_is_found() {
-    assert_job_types(TEMPLATE, &[MAIL.max_attempts(18)]);
+    assert_job_types(TEMPLATE, &[MAIL.max_attempts(60)]);
 }

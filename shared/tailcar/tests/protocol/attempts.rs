@@ -7,7 +7,7 @@ use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Claim, claim_batch};
 use tailcar::attempt::finish;
 use tailcar::attempt::give_back::{self, ClaimEnd};
-use tailcar::attempt::pause;
+use tailcar::attempt::report::{Kind, Report};
 use tailcar::job::JobStatus;
 use tailcar::relay::outbox::{Bounds, Cursor, read_due};
 use tailcar::{Backoff, JobId, NewJob};
@@ -20,6 +20,14 @@ const NOW: Duration = Duration::ZERO;
 
 async fn claim(db: &PgPool, id: &JobId) -> Claim {
     claimed(db, id).await.claim
+}
+
+/// Returns how long the pause lasts from now.
+async fn pause(db: &PgPool, destination: &str, backoff: Backoff) -> Duration {
+    let pause = sqlx::query("select tailcar_outbox.tailcar_pause($1, $2, $3)").bind(destination);
+    pause.bind(backoff.base).bind(backoff.cap).execute(db).await.unwrap();
+    let left = "select date_part('epoch', paused_until - now()) from lane where destination = $1";
+    Duration::from_secs_f64(sqlx::query_scalar(left).bind(destination).fetch_one(db).await.unwrap())
 }
 
 async fn answer(db: &PgPool, id: &JobId) -> Answer {
@@ -77,7 +85,7 @@ async fn only_attempt_of_a_job_is_never_claimed_beside_others(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 1, ..new_job("only") }).await;
 
     assert_eq!(answer(&db, &id).await, Answer::Suspect);
-    let _ = give_back::release(&db, &claim(&db, &id).await, NOW, "no time").await.unwrap();
+    let _ = give_back::skip(&db, &claim(&db, &id).await, NOW, "no time").await.unwrap();
 
     assert_eq!(claim(&db, &id).await.attempt_count(), 1);
 }
@@ -90,8 +98,8 @@ async fn destination_that_pauses_is_sent_nothing_and_runs_nothing(db: PgPool) {
     let bounds = Bounds { events: 10, bytes: 1 << 20, body_bytes: 1 << 20 };
     let due = async || read_due(&db, DESTINATION, Cursor::START, bounds).await.unwrap().events.len();
 
-    pause::pause(&db, DESTINATION, Backoff::DEFAULT).await.unwrap();
-    pause::pause(&db, "price", Backoff::DEFAULT).await.unwrap();
+    pause(&db, DESTINATION, Backoff::DEFAULT).await;
+    pause(&db, "price", Backoff::DEFAULT).await;
 
     assert_eq!(due().await, 0);
     assert_eq!(answer(&db, &waiting).await, Answer::InOutbox);
@@ -105,11 +113,11 @@ async fn destination_that_pauses_is_sent_nothing_and_runs_nothing(db: PgPool) {
 async fn each_pause_is_twice_as_long_until_a_job_succeeds(db: PgPool) {
     let backoff = Backoff { base: Duration::from_mins(1), cap: Duration::from_mins(5) };
     let minutes = async || {
-        let pause = pause::pause(&db, DESTINATION, backoff).await.unwrap();
-        let during = pause::pause(&db, DESTINATION, backoff).await.unwrap();
-        assert!(during <= pause, "a second busy must not extend the pause: {during:?}");
+        let first = pause(&db, DESTINATION, backoff).await;
+        let during = pause(&db, DESTINATION, backoff).await;
+        assert!(during < first + backoff.base / 2, "a second busy must not double the pause: {during:?}");
         end_pause(&db).await;
-        (pause.as_secs() + 30) / 60
+        (first.as_secs() + 30) / 60
     };
     assert_eq!([minutes().await, minutes().await, minutes().await, minutes().await], [1, 2, 4, 5]);
 
@@ -123,7 +131,7 @@ async fn each_pause_is_twice_as_long_until_a_job_succeeds(db: PgPool) {
 async fn pause_lasts_for_the_longest_wait_that_was_asked_for(db: PgPool) {
     let minutes = async |asked| {
         let wait = Duration::from_mins(asked);
-        (pause::pause(&db, DESTINATION, Backoff { base: wait, cap: wait }).await.unwrap().as_secs() + 30) / 60
+        (pause(&db, DESTINATION, Backoff { base: wait, cap: wait }).await.as_secs() + 30) / 60
     };
     assert_eq!([minutes(1).await, minutes(60).await, minutes(1).await], [1, 60, 60]);
 }
@@ -134,15 +142,26 @@ async fn success_during_a_pause_does_not_end_it_but_shortens_the_next(db: PgPool
     let claim = claim(&db, &id).await;
     for _ in 0..5 {
         end_pause(&db).await;
-        pause::pause(&db, DESTINATION, Backoff::DEFAULT).await.unwrap();
+        pause(&db, DESTINATION, Backoff::DEFAULT).await;
     }
 
     assert_eq!(finish::complete(&db, &[&claim]).await.unwrap().len(), 1);
 
     assert_eq!(answer(&db, &queued_job(&db).await).await, Answer::InOutbox);
     end_pause(&db).await;
-    let next = pause::pause(&db, DESTINATION, Backoff::DEFAULT).await.unwrap();
+    let next = pause(&db, DESTINATION, Backoff::DEFAULT).await;
     assert!(next <= 2 * Backoff::DEFAULT.base, "{next:?}");
+}
+
+#[testkit::test(OwnSchema)]
+async fn busy_job_is_snoozed_although_its_destination_stays_locked(db: PgPool) {
+    let claim = claim(&db, &queued_job(&db).await).await;
+    let mut neighbour = db.begin().await.unwrap();
+    sqlx::query("lock table lane in share mode").execute(&mut *neighbour).await.unwrap();
+
+    let end = give_back::fail(&db, &claim, Report::new(Kind::Busy, "429")).await.unwrap();
+
+    assert!(matches!(end, ClaimEnd::Waiting { .. }), "{end:?}");
 }
 
 #[testkit::test(OwnSchema)]

@@ -152,7 +152,7 @@ async fn earlier_answer_goes_before_a_later_one(db: PgPool) {
 
     assert_eq!(answer(&db, &id, 1).await, Unmatched);
     assert_eq!(answer(&db, &id, 0).await, Held);
-    let _ = give_back::release(&db, &claim, Duration::ZERO, "why").await.unwrap();
+    let _ = give_back::skip(&db, &claim, Duration::ZERO, "why").await.unwrap();
     sqlx::query("update job set attempt_count = max_attempts").execute(&db).await.unwrap();
     wait(&db, &id, Duration::from_mins(1)).await;
     assert_eq!(answer(&db, &id, 0).await, Early);

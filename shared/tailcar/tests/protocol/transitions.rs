@@ -126,7 +126,8 @@ async fn each_guard_alone_refuses_a_former_claim(db: PgPool) {
         "update job set redrive_generation = redrive_generation + 1 where job_id = $1",
     ];
     for leave in Leave::ALL {
-        for difference in differences {
+        // A failure names its claim by the token alone, as in `tailcar_fail`.
+        for &difference in &differences[..if matches!(leave, Leave::Complete) { 3 } else { 1 }] {
             let id = queued_job(&db).await;
             let claim = claimed(&db, &id).await.claim;
             sqlx::query(difference).bind(id.as_str()).execute(&db).await.unwrap();

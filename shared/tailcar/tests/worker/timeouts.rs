@@ -116,3 +116,78 @@ async fn signal_wakes_a_task_that_has_outlived_its_attempt(db: PgPool) {
 
     assert_eq!(text(&db, ALL_DONE).await, "true");
 }
+
+#[testkit::test(OwnSchema)]
+async fn hung_handler_dies_at_the_default_timeout_and_frees_its_slot_unless_its_type_states_none(db: PgPool) {
+    #[derive(Clone, Serialize, Deserialize)]
+    struct Long {}
+
+    impl Payload for Long {
+        const TYPE: JobType = JobType::new("long").no_timeout();
+    }
+
+    add(&db, Call {}, 2).await;
+    add(&db, Once {}, 1).await;
+    add(&db, Long {}, 1).await;
+    let (calls, slow) = (Service::silent().pipeline(), Service::silent());
+    let long = Arc::clone(&slow);
+    let hang = async |_: &mut PgConnection, _: Job<Once>| std::future::pending::<anyhow::Result<()>>().await;
+    let jobs = move || calls().transaction(hang).external(async move |_: Job<Long>| long.call().await);
+    let worker =
+        Running::spawn(Worker::new(pool(&db, 4), jobs).concurrency("calls", 1).default_timeout(BRIEF));
+
+    slow.until_called(1).await;
+    until_true(&db, "select count(*) = 3 from job where dead_reason = 'TIMEOUT' and attempt_count = 1").await;
+    slow.answer();
+    until_true(&db, "select status = 'SUCCEEDED' and attempt_count = 1 from job where job_type = 'long'")
+        .await;
+    worker.stop().await;
+
+    let error = text(&db, "select distinct last_error from job where status = 'DEAD'").await;
+    assert!(error.contains("default timeout of 200ms: state a timeout"), "{error}");
+}
+
+#[testkit::test(OwnSchema)]
+async fn handler_that_leaves_its_loop_at_a_shutdown_commits_nothing_and_keeps_its_attempt(db: PgPool) {
+    execute(&db, "create table exported ()").await;
+    add(&db, Call {}, 1).await;
+    let service = Service::quick();
+    let began = Arc::clone(&service);
+    let export = async move |tx: &mut PgConnection, job: Job<Call>| {
+        sqlx::query("insert into exported default values").execute(tx).await?;
+        began.call().await?;
+        job.stop_signal().wait().await;
+        anyhow::Ok(())
+    };
+    let worker = Worker::new(pool(&db, 3), || Pipeline::new().transaction(export)).grace(PATIENCE);
+
+    worker.run_until(service.until_called(1)).await.unwrap();
+
+    assert_eq!(text(&db, "select status || attempt_count from job").await, "RETRY0");
+    assert_eq!(text(&db, "select count(*) from exported").await, "0");
+}
+
+#[testkit::test(OwnSchema)]
+async fn late_handler_succeeds_unless_it_has_seen_its_stop_signal_in_a_worker_or_a_batch(db: PgPool) {
+    // It blocks its thread, so that it is not dropped at its timeout.
+    let late = async |job: Job<Once>| {
+        let stop = job.stop_signal();
+        std::thread::sleep(2 * BRIEF);
+        anyhow::ensure!(job.key() == Some("complete") || stop.is_set());
+        Ok(())
+    };
+    for is_worker in [false, true] {
+        execute(&db, "delete from job; select tailcar_enqueue_job('once', '{}', unnest(array['complete', 'gives up']))").await;
+        let jobs = move || Pipeline::new().external(late).timeout("once", BRIEF);
+        let finished = until_true(&db, "select bool_and(finished_at is not null) from job");
+
+        if is_worker {
+            Worker::new(pool(&db, 4), jobs).run_until(finished).await.unwrap();
+        } else {
+            Box::pin(jobs().run_until(&pool(&db, 4), finished)).await.unwrap();
+        }
+
+        let ends = "select string_agg(concat_ws(' ', status, last_error), ', ' order by job_key) from job";
+        assert_eq!(text(&db, ends).await, format!("SUCCEEDED, DEAD {ERROR}"));
+    }
+}

@@ -45,6 +45,9 @@ pub struct Options {
     /// Replace a process once its peak memory exceeds N MB and its running jobs have finished.
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     pub(super) max_megabytes: Option<u64>,
+    /// How long a handler may run if it states no timeout. A job that reaches this is dead.
+    #[arg(long, value_name = "SECONDS", default_value_t = 900, value_parser = value_parser!(u32).range(1..))]
+    default_timeout: u32,
     /// How long running jobs may continue after a shutdown signal.
     #[arg(long, value_name = "SECONDS", default_value_t = 20)]
     grace: u32,
@@ -93,6 +96,10 @@ impl Options {
 
     pub(super) fn runs(&self, destination: &str) -> bool {
         self.destinations.as_ref().is_none_or(|chosen| chosen.iter().any(|name| name == destination))
+    }
+
+    pub(super) fn default_timeout(&self) -> Duration {
+        Duration::from_secs(self.default_timeout.into())
     }
 
     pub(super) fn grace(&self) -> Duration {

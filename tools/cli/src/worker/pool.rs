@@ -17,13 +17,13 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tailcar::Failure;
-use tailcar::foreign::{Assignment, Capacity, CapacityGuard, ProcessError, Processes};
+use tailcar::foreign::{self, Assignment, Capacity, CapacityGuard, Processes, Remote, Report};
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{Instant, sleep};
+use tracing::error;
 
 use super::process::STOP_TIME;
-use super::protocol::{Described, Refusal};
+use super::protocol::{Described, Refusal, Timeout};
 
 /// How many [quarantines](Kind::Quarantine) a worker has. More would find a culprit sooner, but a crash often means that memory is
 /// short.
@@ -33,8 +33,10 @@ const QUARANTINE_SPACING: Duration = Duration::from_millis(100);
 const CULPRITS_MAX: usize = 1000;
 /// A refusal is forgotten after this time, since other workers may have taken the jobs that would show it to be over.
 const REFUSAL_MAX_AGE: Duration = Duration::from_mins(1);
+/// How long a process may take to report a job's death, for which it may send a mail.
+const REPORT_TIME: Duration = Duration::from_secs(30);
 
-pub(super) type JobResult = Result<(), Failure>;
+pub(super) type JobResult = Result<(), Remote>;
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Kind {
@@ -57,7 +59,7 @@ impl Kind {
 /// A job that is handed to a thread, with the channel for its outcome.
 pub(super) struct Dispatch {
     pub job: Arc<Assignment>,
-    pub timeout: Option<Duration>,
+    pub timeout: Timeout,
     /// Takes the job's outcome. The worker closes this channel if the job was cancelled or taken over.
     pub reply: oneshot::Sender<JobResult>,
 }
@@ -281,8 +283,16 @@ impl Pool {
         }
     }
 
-    async fn dispatch(&self, job: Assignment) -> JobResult {
-        let (kind, timeout) = (self.kind_for(&job), self.described.timeout_of(&job.job_type));
+    /// Has any process log and report the death of `job`, which its own process cannot do any more.
+    pub async fn report_death(&self, job: &Assignment, reason: String, error: String) {
+        let mut dead = job.clone();
+        (dead.dead_reason, dead.last_error) = (Some(reason.clone()), Some(error.clone()));
+        if self.dispatch(dead, self.main_kind, Timeout::Stated(REPORT_TIME)).await.is_err() {
+            error!(error, job.id = job.job_id, job.type = job.job_type, job.dead_reason = reason, "the job is DEAD");
+        }
+    }
+
+    async fn dispatch(&self, job: Assignment, kind: Kind, timeout: Timeout) -> JobResult {
         let (job, mut is_stopping) = (Arc::new(job), self.is_stopping.subscribe());
         loop {
             let (thread, counted) = tokio::select! {
@@ -290,7 +300,7 @@ impl Pool {
                 thread = self.queue(kind).take() => thread,
                 _ = is_stopping.wait_for(|is_stopping| *is_stopping) => Err("not started: its worker shut down"),
             }
-            .map_err(ProcessError::NotStarted)?;
+            .map_err(|why| Report::new(foreign::Kind::NotStarted, why))?;
             // A solo process works in addition to the threads, so the worker may claim another job for the thread that stays idle.
             let _counted = counted.or_else(|| (kind == Kind::Solo).then(|| self.capacity.add()));
             let (reply, outcome) = oneshot::channel();
@@ -312,7 +322,8 @@ impl Processes for Pool {
     }
 
     fn run(&self, job: Assignment) -> Pin<Box<dyn Future<Output = JobResult> + Send + '_>> {
-        Box::pin(self.dispatch(job))
+        let (kind, timeout) = (self.kind_for(&job), self.described.timeout_of(&job.job_type));
+        Box::pin(self.dispatch(job, kind, timeout))
     }
 }
 

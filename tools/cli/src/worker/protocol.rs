@@ -10,11 +10,14 @@
 //!                ←      ready, or refused
 //! an Assignment  →      runs the handler; a transaction also completes the job
 //!                ←      done, failed, or refused if it has not begun
+//! recorded       →      only after failed: says whether the database has made the job dead, which the child then logs
 //!                ←      ready, once the user's hook around the attempt has exited
 //!                       If its login is refused, a child sends refused before ready, and ready once a login works
 //! SIGINT         →      stops the handler
 //! end of input   →      exits
 //! ```
+//!
+//! If a job dies when its child has ended, any child gets an Assignment with a `dead_reason`, and only logs that.
 //!
 //! A child runs its jobs in threads if its first job comes with a thread's number. All later messages in both directions then
 //! have such a number, and each thread goes through the steps above by itself. SIGINT cannot stop a single thread, so there are
@@ -34,13 +37,11 @@
 
 use std::collections::BTreeSet;
 use std::os::fd::RawFd;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tailcar::Failure;
 use tailcar::database::login;
-use tailcar::foreign::{self, Assignment, Logged, ProcessError, Unrunnable};
+use tailcar::foreign::{self, Assignment, Kind, Remote, Report};
 
 use crate::Error;
 
@@ -63,6 +64,15 @@ struct DescribedType {
     /// The handler's timeout, in seconds. A child process that runs one job at a time enforces it itself. The worker enforces
     /// it if that child hangs, or if the child runs its jobs in threads.
     timeout: Option<f64>,
+    /// Whether the handler has stated neither a timeout nor that it has none.
+    has_default_timeout: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Timeout {
+    Stated(Duration),
+    /// The worker's `--default-timeout`, which the child does not know.
+    Default,
 }
 
 impl Described {
@@ -71,8 +81,13 @@ impl Described {
         Ok(serde_json::from_str(description)?)
     }
 
-    pub fn timeout_of(&self, job_type: &str) -> Option<Duration> {
-        self.job_types.iter().find(|known| known.name == job_type)?.timeout.map(seconds)
+    pub fn timeout_of(&self, job_type: &str) -> Timeout {
+        match self.job_types.iter().find(|known| known.name == job_type) {
+            Some(known) if !known.has_default_timeout => {
+                Timeout::Stated(known.timeout.map_or(Duration::MAX, seconds))
+            }
+            _ => Timeout::Default,
+        }
     }
 
     pub fn has_transaction(&self, job_type: &str) -> bool {
@@ -135,6 +150,7 @@ pub(super) enum Instruction<'a> {
     Run(&'a Assignment),
     Stop(Stop),
     Ping {},
+    Recorded { is_dead: bool },
 }
 
 #[derive(Clone, Copy, Serialize)]
@@ -186,8 +202,8 @@ pub(super) struct Refusal {
 
 impl Refusal {
     /// Returns the failure of a job that the child has not begun for this reason.
-    pub fn failure(&self) -> Failure {
-        ProcessError::NotStarted(interned(&format!("not started: {}", self.error))).into()
+    pub fn failure(&self) -> Remote {
+        Report::new(Kind::NotStarted, format!("not started: {}", self.error)).into()
     }
 
     /// If the failure is transient, has the worker check its database credentials, and fetch new ones if need be. The worker's
@@ -213,52 +229,17 @@ pub(super) struct Failed {
     pub was_stopped: bool,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Kind {
-    Transient,
-    Permanent,
-    Later,
-    Busy,
-    GroupBusy,
-    Blocked,
-    /// The child cannot read the job's payload.
-    Unrunnable,
-}
-
-impl From<Failed> for Failure {
+impl From<Failed> for Remote {
     fn from(Failed { kind, error, wait, reason, .. }: Failed) -> Self {
-        let wait = wait.map(seconds);
-        match kind {
-            Kind::Transient => match wait {
-                Some(wait) => Self::retry_after(wait, Logged(error)),
-                None => Self::transient(Logged(error)),
-            },
-            Kind::Permanent => Self::permanent(interned(&reason.unwrap_or_default()), Logged(error)),
-            Kind::Later => Self::later(wait, error),
-            Kind::Busy => Self::busy(wait, error),
-            Kind::GroupBusy => Self::group_busy(wait, error),
-            Kind::Unrunnable => Unrunnable::BadPayload(error).into(),
-            Kind::Blocked => {
-                // The child may have been unable to log in to the database. So have the worker check its credentials, and fetch
-                // new ones if they have expired.
-                login::report_failure();
-                ProcessError::Blocked(error).into()
-            }
+        if kind == Kind::Blocked {
+            // The child may have been unable to log in to the database. So have the worker check its credentials, and fetch new
+            // ones if they have expired.
+            login::report_failure();
         }
+        Self { is_logged: true, ..Report { kind, error, wait: wait.map(seconds), reason }.into() }
     }
 }
 
 fn seconds(count: f64) -> Duration {
     Duration::try_from_secs_f64(count).unwrap_or_default()
-}
-
-/// Returns `word` as a `&'static str`, which is what `Failure` needs for a dead reason and for why a job was
-/// not started. Each distinct text is leaked only once, and a worker sees few of them.
-fn interned(word: &str) -> &'static str {
-    static WORDS: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
-    let mut words = WORDS.lock().unwrap_or_else(PoisonError::into_inner);
-    let word = words.get(word).copied().unwrap_or_else(|| word.to_owned().leak());
-    words.insert(word);
-    word
 }

@@ -11,22 +11,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tailcar::Failure;
-use tailcar::foreign::{Assignment, ProcessError};
-use tokio::sync::Mutex;
+use tailcar::foreign::Kind::{Blocked, Permanent, Transient};
+use tailcar::foreign::{Assignment, Cause, Remote, Report};
+use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{info, warn};
 
 use super::Options;
 use super::pool::{Dispatch, JobResult, Kind, Pool};
 use super::process::STOP_TIME;
-use super::protocol::{Answer, Instruction, Refusal, Stop, ToThread};
+use super::protocol::{Answer, Instruction, Refusal, Stop, Timeout, ToThread};
 use super::shared_process::{Inbox, SharedProcess, UNEXPECTED_ANSWER};
 use super::state::{Activity, Retirement};
 
 /// How long a thread may take to become ready after a job, before its process is replaced. In that time the user's hook, a context
 /// manager around each attempt, has to exit, and a login that was refused has to work again.
 const READY_MAX: Duration = Duration::from_secs(30);
+/// How long a thread waits to learn whether its failed job is dead. A lock on the job's row must not keep it from other jobs.
+const RECORD_TIME: Duration = Duration::from_secs(2);
 const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// A threaded process that takes longer than this to acknowledge a request to stop counts as blocked.
 const RESPONSE_TIME: Duration = Duration::from_secs(1);
@@ -38,6 +40,8 @@ pub(super) struct Thread {
     answers: Inbox,
     pool: Arc<Pool>,
     options: Arc<Options>,
+    /// Whether the child has reported a failure, and waits to be told what has become of its job.
+    awaits_outcome: bool,
 }
 
 /// Identifies one thread of one process, and sends messages to it.
@@ -50,7 +54,7 @@ pub(super) struct Address {
 
 impl Thread {
     pub fn new(address: Address, answers: Inbox, pool: Arc<Pool>, options: Arc<Options>) -> Self {
-        Self { address, answers, pool, options }
+        Self { address, answers, pool, options, awaits_outcome: false }
     }
 
     /// Runs jobs on this thread whenever its process takes jobs, until that process is retired.
@@ -104,8 +108,32 @@ impl Thread {
         {
             self.pool.blame(&dispatch.job);
         }
-        drop(dispatch.reply.send(outcome));
+        match outcome {
+            Ok(()) => drop(dispatch.reply.send(Ok(()))),
+            Err(failure) => self.fail(dispatch, failure).await,
+        }
         self.until_ready().await;
+    }
+
+    /// Has the worker record `failure`. If the job dies of it, a Python process logs that, so that it reaches the service's own
+    /// loggers. That is this thread if possible, which still has the exception.
+    async fn fail(&mut self, Dispatch { job, reply, .. }: Dispatch, failure: Remote) {
+        let ((on_death, mut death), error) = (oneshot::channel(), failure.report.error.clone());
+        drop(reply.send(Err(Remote { on_death: Some(on_death), ..failure })));
+        let mut recorded = None;
+        if std::mem::take(&mut self.awaits_outcome) {
+            recorded = timeout(RECORD_TIME, &mut death).await.ok();
+            let is_dead = matches!(recorded, Some(Ok(_)));
+            if self.address.send(Instruction::Recorded { is_dead }).await && is_dead {
+                return;
+            }
+        }
+        let pool = Arc::clone(&self.pool);
+        tokio::spawn(async move {
+            if let Ok(reason) = if let Some(recorded) = recorded { recorded } else { death.await } {
+                pool.report_death(&job, reason, error).await;
+            }
+        });
     }
 
     /// Waits until the thread reports that it is ready for another job. If that takes too long, or the process has used too much
@@ -144,7 +172,11 @@ impl Thread {
     /// Runs one job, and stops it at its timeout, at a cancellation, or when the grace period of the worker's shutdown ends.
     /// Returns `None` if the job could not be sent to the process.
     async fn run(&mut self, dispatch: &mut Dispatch) -> Option<JobResult> {
-        let (limit, waited_ms) = (dispatch.timeout.unwrap_or(Duration::MAX), AtomicU64::default());
+        let (limit, is_default) = match dispatch.timeout {
+            Timeout::Stated(limit) => (limit, false),
+            Timeout::Default => (self.options.default_timeout(), true),
+        };
+        let waited_ms = AtomicU64::default();
         let answer = async {
             self.address.start(&dispatch.job).await.then_some(())?;
             self.address.process.update(|state| state.newest_thread = self.address.number);
@@ -162,27 +194,36 @@ impl Thread {
         };
 
         let is_alone_in_quarantine = self.address.is_quarantine() && self.address.process.state().jobs() == 1;
-        let (answer, has_responded) = self.stop(stop).await;
+        let (answer, has_responded) = self.stop(if is_default { Stop::Interrupt } else { stop }).await;
         let outcome = match answer {
             None if self.address.process.fault().is_none() => Err(self.crashed(&format!(
-                "its process was killed because it did not stop at its type's timeout of {limit:?}"
+                "its process was killed because it did not stop at its {}timeout of {limit:?}",
+                if is_default { "" } else { "type's " }
             ))),
             refused @ Some(Answer::Refused(_)) => return Some(self.outcome(refused).await),
             answer => self.outcome(answer).await,
         };
-        Some(match (outcome, stop) {
+        let error = match outcome {
+            Err(Remote { report: Report { kind: Transient | Blocked, ref error, .. }, .. }) => error.clone(),
+            _ => return Some(outcome),
+        };
+        Some(match stop {
             // The job was interrupted because it was cancelled, or because the worker shuts down. After a cancellation nobody
             // reads this outcome. So always report a shutdown, which does not count as one of the job's attempts.
-            (Err(Failure::Transient(_)), Stop::Interrupt) => {
-                Err(ProcessError::Blocked(SHUT_DOWN.to_owned()).into())
-            }
+            Stop::Interrupt => Err(Report::new(Blocked, SHUT_DOWN).cause(Cause::Shutdown).into()),
             // The process did not respond to the request to stop, so another of its jobs may have blocked it. This timeout
             // therefore does not count as an attempt. The job runs in quarantine next, and if it times out there with no
             // other job beside it, that counts.
-            (Err(Failure::Transient(_)), Stop::Timeout) if !has_responded && !is_alone_in_quarantine => {
-                Err(self.stalled(BLOCKED))
+            Stop::Timeout if !has_responded && !is_alone_in_quarantine => Err(self.stalled(BLOCKED)),
+            // The job may simply be long. Retrying it would then repeat its effects for a day, and it would never finish.
+            Stop::Timeout if is_default => {
+                let why = format!(
+                    "it reached the worker's default timeout of {limit:?}: give its handler a `timeout`, or `timeout=None`, and \
+                     redrive the job: {error}"
+                );
+                Err(Report { reason: Some("TIMEOUT".to_owned()), ..Report::new(Permanent, why) }.into())
             }
-            (outcome, _) => outcome,
+            Stop::Timeout => outcome,
         })
     }
 
@@ -234,7 +275,10 @@ impl Thread {
                 self.pool.record_refusal(None);
                 return Ok(());
             }
-            Some(Answer::Failed(failed)) if !failed.was_stopped => return Err(failed.into()),
+            Some(Answer::Failed(failed)) if !failed.was_stopped => {
+                self.awaits_outcome = true;
+                return Err(failed.into());
+            }
             Some(Answer::Failed(failed)) => failed.into(),
             Some(Answer::Refused(refusal)) if refusal.is_waiting => {
                 self.address.pause(&refusal);
@@ -271,12 +315,14 @@ impl Thread {
         while self.answers.recv().await.is_some() {}
     }
 
-    fn crashed(&self, why: &str) -> Failure {
-        ProcessError::Crashed(self.pool.with_consequence(why)).into()
+    /// The process has died or was killed, which uses up an attempt.
+    fn crashed(&self, why: &str) -> Remote {
+        Report::new(Transient, self.pool.with_consequence(why)).cause(Cause::Process).into()
     }
 
-    fn stalled(&self, why: &str) -> Failure {
-        ProcessError::Stalled(self.pool.with_consequence(why)).into()
+    /// The process has stopped responding, and it is not known which of its jobs is to blame.
+    fn stalled(&self, why: &str) -> Remote {
+        Report::new(Blocked, self.pool.with_consequence(why)).cause(Cause::Process).into()
     }
 }
 
@@ -328,14 +374,16 @@ impl Address {
     async fn start(&self, job: &Assignment) -> bool {
         match self.kind {
             Kind::Solo => self.process.send(job).await,
-            Kind::Threaded | Kind::Quarantine(_) => {
-                self.process.send(&ToThread { thread: self.number, instruction: Instruction::Run(job) }).await
-            }
+            Kind::Threaded | Kind::Quarantine(_) => self.send(Instruction::Run(job)).await,
         }
     }
 
+    fn send<'a>(&self, instruction: Instruction<'a>) -> impl Future<Output = bool> + use<'a> {
+        self.process.send(&ToThread { thread: self.number, instruction })
+    }
+
     fn tell(&self, instruction: Instruction) {
-        drop(self.process.send(&ToThread { thread: self.number, instruction }));
+        drop(self.send(instruction));
     }
 
     /// Completes when another job of the same process has ignored a request to stop, and this thread has then not responded to

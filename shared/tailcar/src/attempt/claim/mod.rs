@@ -35,10 +35,9 @@ use crate::process::telemetry::Chain;
 /// A job that starts within this time of its claim is not checked again for a cancellation or a pause.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// Proof that this process holds a job. Each statement that ends the claim compares `job_id`, `claimed_by`,
-/// `attempt_count` and `redrive_generation`, and the status.
+/// Proof that this process holds a job. Each statement that ends the claim compares its token, `claimed_by`.
 ///
-/// Once the lease has ended, another consumer may take the job over. Those columns then no longer match, so this claim cannot
+/// Once the lease has ended, another consumer may take the job over. The token then no longer matches, so this claim cannot
 /// change the job any more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a claim that is dropped blocks its job until the lease ends"]
@@ -102,6 +101,10 @@ impl Claim {
     /// Whether the job's type allows only a single attempt.
     pub(crate) fn is_only_attempt(&self) -> bool {
         self.is_only_attempt
+    }
+
+    pub(super) fn limit_to_one_attempt(&mut self) {
+        self.is_only_attempt = true;
     }
 
     pub(crate) fn group(&self) -> Option<&str> {

@@ -20,7 +20,7 @@ use sqlx::PgPool;
 use self::processes::Proxy;
 pub use self::processes::{Assignment, Processes};
 use super::{MakeHandler, Pipeline, function};
-pub use crate::attempt::unfinished::{Logged, ProcessError, Unrunnable};
+pub use crate::attempt::report::{Cause, Kind, Remote, Report};
 use crate::consumer::start_failure;
 use crate::job::payload;
 use crate::lambda::deploy::Needs;
@@ -31,7 +31,7 @@ use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 
 /// The version of the private protocol between the CLI and the library: the JSON description, and the messages of a worker's child
 /// processes. Both sides must have the same version, so raise it with each change, here and in the library's `_pipeline.py`.
-pub const PROTOCOL: u32 = 6;
+pub const PROTOCOL: u32 = 7;
 
 /// Delivers messages to handlers that are written in another language, when a pipeline runs locally for development. On AWS,
 /// Lambda does this by invoking each destination's consumer function.
@@ -225,7 +225,8 @@ impl From<DescribedType> for JobType {
             max_attempts: described.max_attempts,
             max_age: described.max_age.map(seconds),
             backoff: Backoff { base: seconds(described.backoff_base), cap: seconds(described.backoff_cap) },
-            timeout: None,
+            // Only the process that runs the handler can stop it, and the claim has to last until it has.
+            timeout: Some(Duration::MAX),
         }
     }
 }

@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde::de::IgnoredAny;
 
 use crate::attempt::delegation::Delegation;
+use crate::attempt::report::Remote;
 use crate::worker::capacity::Capacity;
 use crate::{Death, ExternalHandler, Failure, Job, JobType};
 
@@ -32,12 +33,12 @@ pub trait Processes: Send + Sync {
     /// cancelled or taken over.
     ///
     /// If the job's handler has a transaction, `Ok` means that this transaction has committed the job's completion.
-    fn run(&self, job: Assignment) -> BoxFuture<'_, Result<(), Failure>>;
+    fn run(&self, job: Assignment) -> BoxFuture<'_, Result<(), Remote>>;
 }
 
 /// A claimed job as a worker sends it to the child process that runs its handler. It holds what the SQL function `tailcar_claim`
 /// would return for the job.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Assignment {
     /// The name of the job's type.
     pub job_type: String,
@@ -65,6 +66,10 @@ pub struct Assignment {
     /// this with its actual handler, because it may have been started after the worker, and may have imported different code.
     has_transaction: bool,
     death: Option<Death>,
+    /// If this is set, the job is dead. The child then does not run it, but only logs and reports its death.
+    pub dead_reason: Option<String>,
+    /// The error that has killed the job, if it is dead.
+    pub last_error: Option<String>,
 }
 
 #[derive(Clone)]
@@ -84,13 +89,15 @@ impl ExternalHandler for Proxy {
     async fn run(&self, job: &Job<IgnoredAny>) -> Result<(), Failure> {
         let assignment = Assignment::new(job, self.has_transaction);
         if !self.has_transaction {
-            return self.processes.run(assignment).await;
+            return self.processes.run(assignment).await.map_err(Failure::transient);
         }
         let claim = &job.claimed().claim;
         // Taking the delegation records that the handler completes the job in its own transaction, so that the worker never does.
         // The handler's process may die right after the commit, and then only the database knows whether the job is done.
         drop(Delegation::take(claim));
-        self.processes.run(assignment).await.map(|()| claim.delegation().mark_committed())
+        self.processes.run(assignment).await.map_err(Failure::transient)?;
+        claim.delegation().mark_committed();
+        Ok(())
     }
 }
 
@@ -115,6 +122,8 @@ impl Assignment {
             trace_header: claimed.trace_header.clone(),
             has_transaction,
             death: job.death().cloned(),
+            dead_reason: None,
+            last_error: None,
         }
     }
 }

@@ -200,6 +200,10 @@ impl Host for Hold {
         self.destination
     }
 
+    fn default_timeout(&self) -> Duration {
+        self.worker.default_timeout
+    }
+
     fn interruption(&self) -> BoxFuture<'_, Unfinished> {
         let (mut is_gone, mut is_over) =
             (self.is_backend_gone.clone(), self.worker.leases.is_over.subscribe());
@@ -216,8 +220,8 @@ impl Host for Hold {
         self.worker.statements.clone()
     }
 
-    fn end<'a>(&'a self, claim: &'a Claim, end: End, why: &'a str) -> BoxFuture<'a, Result<Outcome, Error>> {
-        Box::pin(self.worker.recorder.record(claim, end, why, &self.found_locked))
+    fn end<'a>(&'a self, claim: &'a Claim, end: End) -> BoxFuture<'a, Result<Outcome, Error>> {
+        Box::pin(self.worker.recorder.record(claim, end, &self.found_locked))
     }
 
     /// Called after a serialization failure in a handler's own transaction. If the job has run for long enough to have its lease

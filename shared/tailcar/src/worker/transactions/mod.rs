@@ -86,6 +86,7 @@ impl Transactions {
         // own job within the transaction. The second try tells the database which claim is running, so that the database refuses
         // that cancellation.
         if matches!(done, Err(Aborted::Unfinished(Unfinished::Lost)))
+            && !ready.attempt.applies_once()
             && claim::is_held(hold, &ready.attempt.claim).await
         {
             done = run(transaction().naming_its_claim(), hold).await;

@@ -7,13 +7,13 @@ use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Answered, Claim, JobRef, claim_new_first, claim_suspect};
 use tailcar::attempt::finish;
 use tailcar::attempt::give_back::{self, ClaimEnd};
-use tailcar::attempt::pause;
+use tailcar::attempt::report::{Kind, Report};
 use tailcar::job::window::{self, Correction, NewWindow, Opened, WindowState};
 use tailcar::worker::leases;
-use tailcar::{Backoff, DeadReason, Enqueued, WindowRef, enqueue};
+use tailcar::{DeadReason, Enqueued, WindowRef, enqueue};
 use testkit::windows::{digest, empty, first_minute};
 
-use super::{CLAIM_LEASE, Held, PAUSE, PAUSE_MAX, RETRY_DELAY, Real};
+use super::{CLAIM_LEASE, Held, PAUSE, RETRY_DELAY, Real};
 use crate::model::outcome::{Ended, Outcome};
 use crate::model::reference::Message;
 use crate::model::subject::{DESTINATION, LAST_GENERATION, Slot, hours};
@@ -162,9 +162,8 @@ impl Real {
 
     pub(super) async fn pause(&self, number: usize) -> Outcome {
         let Some(claim) = self.claim(number) else { return Outcome::Nothing };
-        let backoff = Backoff { base: hours(PAUSE), cap: hours(PAUSE_MAX) };
-        pause::pause(&self.db, DESTINATION, backoff).await.unwrap();
-        let _ = give_back::defer(&self.db, claim, backoff.base, "why").await.unwrap();
+        let busy = Report { wait: Some(hours(PAUSE)), ..Report::new(Kind::Busy, "why") };
+        let _ = give_back::fail(&self.db, claim, busy).await.unwrap();
         let pauses = sqlx::query_scalar("select pause_count from lane").fetch_one(&self.db).await.unwrap();
         Outcome::Paused { pauses }
     }

@@ -30,9 +30,8 @@ use crate::model::subject::{DESTINATION, FAILURES, hours};
 pub const CLAIM_LEASE: i64 = 2;
 /// Hours until the next attempt.
 pub const RETRY_DELAY: i64 = 2;
-/// Hours of the first pause, and of the longest.
+/// Hours of a pause.
 pub const PAUSE: i64 = 1;
-pub const PAUSE_MAX: i64 = 4;
 /// Hours until the next message after the first return, and at most.
 pub const SPACING: i64 = 1;
 pub const SPACING_MAX: i64 = 6;

@@ -8,7 +8,7 @@ use testkit::transition::Transition;
 
 use super::{Event, Held, Instant, Job, Message, Reference};
 use crate::model::outcome::{Ended, Outcome};
-use crate::model::real::{CLAIM_LEASE, PAUSE, PAUSE_MAX, RETRY_DELAY};
+use crate::model::real::{CLAIM_LEASE, PAUSE, RETRY_DELAY};
 use crate::model::subject::{LAST_GENERATION, Slot};
 
 /// Every 20th claim in a row that something was in the way of counts.
@@ -239,7 +239,7 @@ impl Reference {
     pub(super) fn release(&mut self, claim: usize) -> Outcome {
         let outcome = match self.holding(claim) {
             Ok(slot) if self.jobs[&slot].blocked + 1 == BLOCKED_MAX => self.fail(claim, 0),
-            Ok(Slot::Frail) if self.is_in_sql => self.fail(claim, 0),
+            Ok(Slot::Frail) => self.fail(claim, 0),
             Ok(slot) => {
                 self.give_back(slot, self.now).blocked += 1;
                 self.wait(slot)
@@ -279,20 +279,18 @@ impl Reference {
         }
     }
 
-    /// In Rust any claim may pause the destination, even a lost one. A pause that has not ended does not double.
+    /// A pause that has not ended is not counted again. This one is too long to double.
     pub(super) fn pause(&mut self, claim: usize) -> Outcome {
         if self.claims.is_empty() {
             return Outcome::Nothing;
         }
-        if self.is_in_sql && self.holding(claim).is_err() {
+        if self.holding(claim).is_err() {
             return Outcome::Paused { pauses: self.lane.pauses };
         }
         if self.lane.is_paused(self.now) {
             self.lane.paused = self.lane.paused.max(Some(self.now.plus(PAUSE)));
         } else {
-            let length =
-                (PAUSE << self.lane.pauses.min(30)).min(if self.is_in_sql { PAUSE } else { PAUSE_MAX });
-            (self.lane.pauses, self.lane.paused) = (self.lane.pauses + 1, Some(self.now.plus(length)));
+            (self.lane.pauses, self.lane.paused) = (self.lane.pauses + 1, Some(self.now.plus(PAUSE)));
         }
         if let Ok(slot) = self.holding(claim) {
             self.give_back(slot, self.now.plus(PAUSE)).deferred += 1;

@@ -15,24 +15,15 @@ in_each_host!(
     each_failure_of_an_external_handler_ends_as_listed
 );
 
-static CASES: LazyLock<BTreeMap<String, Case>> = LazyLock::new(|| {
-    let cases: BTreeMap<String, toml::Table> =
-        toml::from_str(include_str!("../../../../../../tests/failures.toml")).unwrap();
-    let in_rust = |(name, mut case): (String, toml::Table)| {
-        if let Some(toml::Value::Table(differences)) = case.remove("rust") {
-            case.extend(differences);
-        }
-        (name, case.try_into().unwrap())
-    };
-    cases.into_iter().map(in_rust).collect()
-});
+static CASES: LazyLock<BTreeMap<String, Case>> =
+    LazyLock::new(|| toml::from_str(include_str!("../../../../../../tests/failures.toml")).unwrap());
 
 /// A trigger notes how each attempt has ended, since the next may begin before the test looks.
 const TABLES: &str = "
     create table effect (job_id text);
-    create table ending (id serial, job_id text, status text, reason text, attempts integer, wait numrange);
+    create table ending (id serial, job_id text, status text, reason text, attempts integer, cause text, wait numrange);
     create function note_ending() returns trigger language plpgsql set search_path from current as $$ begin
-        insert into ending values (default, new.job_id, new.status, new.dead_reason, new.attempt_count,
+        insert into ending values (default, new.job_id, new.status, new.dead_reason, new.attempt_count, new.last_ending,
             numrange(extract(epoch from new.next_attempt_at - clock_timestamp()),
                      extract(epoch from new.next_attempt_at - statement_timestamp()), '[]'));
         return null;
@@ -54,7 +45,9 @@ struct Case {
     reason: String,
     attempts: i32,
     wait: [u32; 2],
-    rows: u32,
+    cause: Option<String>,
+    /// A handler has sqlx's own connection, so no statement of it can be stopped.
+    escapes: bool,
     paused: bool,
 }
 
@@ -65,7 +58,8 @@ impl Case {
             "retrying" => "RETRY in time".to_owned(),
             other => panic!("{other} is no state"),
         };
-        format!("{end}, attempts {}, rows {}, paused {}", self.attempts, self.rows, self.paused)
+        let (cause, rows) = (self.cause.as_deref().unwrap_or("none"), u8::from(self.escapes));
+        format!("{end}, attempts {}, cause {cause}, rows {rows}, paused {}", self.attempts, self.paused)
     }
 
     async fn run(&self, db: &PgPool, trial: &Trial) -> String {
@@ -75,8 +69,9 @@ impl Case {
         let id: String = enqueue.fetch_one(db).await.unwrap();
         let [least, most] = self.wait;
         let ending = format!(
-            "select format('%s %s, attempts %s, rows %s, paused %s', status,
+            "select format('%s %s, attempts %s, cause %s, rows %s, paused %s', status,
                            coalesce(reason, case when wait && '[{least}, {most}]' then 'in time' end, wait::text), attempts,
+                           case when cause in ('failed', 'snoozed') then 'none' else cause end,
                            (select count(*) from effect where job_id = '{id}'),
                            exists (select from lane where pause_count > 0)::text)
                from ending where job_id = '{id}' order by id limit 1"

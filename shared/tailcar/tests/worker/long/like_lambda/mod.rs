@@ -28,6 +28,7 @@ mod failures;
 mod finish_statement;
 mod job;
 mod log;
+mod one_attempt;
 mod order;
 
 #[derive(Clone, Copy, PartialEq)]
