@@ -1,6 +1,7 @@
 //! Finds the values in a payload that cannot be stored unchanged: `serde_json` writes NaN and infinity as null, and `jsonb`
-//! refuses a NUL in a string.
+//! refuses a NUL in a string. It also counts the values such as `Some(None)`, which JSON cannot tell from `None`.
 
+use std::cell::Cell;
 use std::fmt::Display;
 
 use serde::Serialize;
@@ -9,14 +10,30 @@ use serde::ser::{self, Serializer};
 use super::Refusal;
 
 pub(in crate::job) fn check(payload: &impl Serialize) -> Result<(), Refusal> {
-    payload.serialize(Check)
+    count_null_somes(payload).map(drop)
+}
+
+/// Like [`check`], and returns how many `Some` values of `payload` are written as null.
+pub(super) fn count_null_somes(payload: &impl Serialize) -> Result<usize, Refusal> {
+    let null_somes = Cell::new(0);
+    payload.serialize(Check { null_somes: &null_somes })?;
+    Ok(null_somes.get())
 }
 
 /// A serializer that writes nothing, and only fails on a value that cannot be stored.
 #[derive(Clone, Copy)]
-struct Check;
+struct Check<'a> {
+    null_somes: &'a Cell<usize>,
+}
 
-type Checked<T = ()> = Result<T, Refusal>;
+/// What JSON would have for a value.
+#[derive(PartialEq)]
+enum Written {
+    Null,
+    Other,
+}
+
+type Checked<T = Written> = Result<T, Refusal>;
 
 impl ser::Error for Refusal {
     fn custom<T: Display>(error: T) -> Self {
@@ -25,15 +42,18 @@ impl ser::Error for Refusal {
 }
 
 macro_rules! accept {
-    ($returns:ty = $value:expr; $($method:ident($($argument:ty),*)),* $(,)?) => {
-        $(fn $method(self $(, _: $argument)*) -> Checked<$returns> { Ok($value) })*
+    (Self; $($method:ident($($argument:ty),*)),* $(,)?) => {
+        $(fn $method(self $(, _: $argument)*) -> Checked<Self> { Ok(self) })*
+    };
+    ($written:expr; $($method:ident($($argument:ty),*)),* $(,)?) => {
+        $(fn $method(self $(, _: $argument)*) -> Checked { Ok($written) })*
     };
 }
 
 type Name = &'static str;
 
-impl Serializer for Check {
-    type Ok = ();
+impl Serializer for Check<'_> {
+    type Ok = Written;
     type Error = Refusal;
     type SerializeSeq = Self;
     type SerializeTuple = Self;
@@ -43,14 +63,15 @@ impl Serializer for Check {
     type SerializeStruct = Self;
     type SerializeStructVariant = Self;
 
-    accept! { () = ();
-        serialize_bool(bool), serialize_bytes(&[u8]), serialize_none(), serialize_unit(),
+    accept! { Written::Null; serialize_none(), serialize_unit(), serialize_unit_struct(Name) }
+
+    accept! { Written::Other;
+        serialize_bool(bool), serialize_bytes(&[u8]), serialize_unit_variant(Name, u32, Name),
         serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64), serialize_i128(i128),
         serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64), serialize_u128(u128),
-        serialize_unit_struct(Name), serialize_unit_variant(Name, u32, Name),
     }
 
-    accept! { Self = Self;
+    accept! { Self;
         serialize_seq(Option<usize>), serialize_map(Option<usize>), serialize_tuple(usize),
         serialize_tuple_struct(Name, usize), serialize_tuple_variant(Name, u32, Name, usize),
         serialize_struct(Name, usize), serialize_struct_variant(Name, u32, Name, usize),
@@ -62,7 +83,7 @@ impl Serializer for Check {
 
     fn serialize_f64(self, number: f64) -> Checked {
         if number.is_finite() {
-            Ok(())
+            Ok(Written::Other)
         } else {
             Err(Refusal(format!("its payload contains {number}, which is not a valid JSON number")))
         }
@@ -78,12 +99,14 @@ impl Serializer for Check {
                 "it contains a string with a NUL character, which PostgreSQL cannot store".to_owned(),
             ))
         } else {
-            Ok(())
+            Ok(Written::Other)
         }
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Checked {
-        value.serialize(self)
+        let written = value.serialize(self)?;
+        self.null_somes.update(|count| count + usize::from(written == Written::Null));
+        Ok(written)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: Name, value: &T) -> Checked {
@@ -97,19 +120,21 @@ impl Serializer for Check {
         _: Name,
         value: &T,
     ) -> Checked {
-        value.serialize(self)
+        value.serialize(self).map(|_| Written::Other)
     }
 }
 
 macro_rules! check_parts {
     ($($compound:ident { $($method:ident($($name:ty)?)),* })*) => {$(
-        impl ser::$compound for Check {
-            type Ok = ();
+        impl ser::$compound for Check<'_> {
+            type Ok = Written;
             type Error = Refusal;
 
-            $(fn $method<T: Serialize + ?Sized>(&mut self, $(_: $name,)? part: &T) -> Checked { part.serialize(*self) })*
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $(_: $name,)? part: &T) -> Checked<()> {
+                part.serialize(*self).map(drop)
+            })*
 
-            fn end(self) -> Checked { Ok(()) }
+            fn end(self) -> Checked { Ok(Written::Other) }
         }
     )*};
 }

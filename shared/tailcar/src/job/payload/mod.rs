@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub(super) use self::check::check;
+use self::check::count_null_somes;
 pub use self::read::read;
 #[cfg(feature = "worker")]
 pub(crate) use self::text::EXPANDED_BYTES_MAX;
@@ -30,10 +31,10 @@ impl Refusal {
     }
 }
 
-/// Converts a typed payload to JSON. It also reads that JSON back, so that a payload which its handler could not read is refused
-/// now.
+/// Converts a typed payload to JSON. It also reads that JSON back, so that a payload which its handler could not read, or would
+/// read differently, is refused now.
 pub(super) fn to_value<P: Serialize + DeserializeOwned>(payload: &P) -> Result<Value, Refusal> {
-    check(payload)?;
+    let null_somes = count_null_somes(payload)?;
     let value = match serde_json::to_value(payload) {
         // serde writes a unit struct as null, but a payload must be an object.
         Ok(Value::Null) => json!({}),
@@ -45,8 +46,15 @@ pub(super) fn to_value<P: Serialize + DeserializeOwned>(payload: &P) -> Result<V
         }
         Err(error) => return Err(Refusal(format!("its payload cannot be serialized as JSON: {error}"))),
     };
-    read::<P>(stored(&value)?.get())
+    let read_back = read::<P>(stored(&value)?.get())
         .map_err(|error| Refusal(format!("its payload cannot be deserialized from its own JSON: {error}")))?;
+    if count_null_somes(&read_back)? != null_somes {
+        return Err(Refusal(
+            "its payload has a value such as `Some(None)` or `Some(Value::Null)`, which its JSON does not tell from `None`; use an \
+             enum, or leave out the field if it is `None` and deserialize null as `Some`"
+                .to_owned(),
+        ));
+    }
     Ok(value)
 }
 

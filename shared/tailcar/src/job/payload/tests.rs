@@ -128,6 +128,8 @@ fn payload_that_would_arrive_changed_or_unreadable_is_refused_with_the_reason() 
         (refusal(vec![Shape::Line(1.0, f32::NAN)]), "contains NaN"),
         (refusal("a\0b".to_owned()), "NUL"),
         (refusal(BTreeMap::from([('\0', 1)])), "NUL"),
+        (refusal(Some(None::<u8>)), "`Some(None)`"),
+        (refusal(vec![Some(json!(1)), Some(Value::Null)]), "`Some(None)`"),
         (refusal(u128::MAX), "wider than 64 bits"),
         (refusal(BTreeMap::from([((1, 2), 3)])), "key must be a string"),
         (refusal(Forgetful { id: 1 }), "cannot be deserialized from its own JSON: missing field `id`"),
@@ -135,4 +137,24 @@ fn payload_that_would_arrive_changed_or_unreadable_is_refused_with_the_reason() 
     ] {
         assert!(refusal.contains(reason), "{refusal}");
     }
+}
+
+#[test]
+#[expect(clippy::option_option, reason = "it is what is tested")]
+fn nested_option_is_accepted_wherever_it_reads_back_equal() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Patch {
+        #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+        name: Option<Option<u8>>,
+    }
+    fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Option<u8>>, D::Error> {
+        Option::deserialize(field).map(Some)
+    }
+    assert_reads_back([None, Some(None), Some(Some(1))].map(|name| Patch { name }));
+    assert_reads_back((
+        None::<Option<u8>>,
+        Some(Some(1)),
+        Some(vec![None::<u8>]),
+        Some(json!({ "a": null })),
+    ));
 }
