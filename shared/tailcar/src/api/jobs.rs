@@ -235,10 +235,34 @@ impl JobList {
 }
 
 /// Returns the forms in which `text` can appear. A payload is searched as JSON text, whose strings have their quotes,
-/// backslashes and line breaks escaped.
+/// backslashes and line breaks escaped. A message's body may also have every character beyond ASCII escaped, as Python's
+/// `json.dumps` writes it. A received job's payload then holds that body as a string.
 pub(super) fn spellings(text: &str) -> Vec<String> {
-    let quoted = serde_json::Value::from(text).to_string();
-    let mut spellings = vec![text.to_owned(), quoted[1..quoted.len() - 1].to_owned()];
+    let mut spellings = vec![text.to_owned(), in_json_string(text)];
+    // The search ignores case, but cannot do so for an escaped letter.
+    for cased in
+        [text.to_owned(), text.to_lowercase(), text.to_uppercase()].iter().filter(|_| !text.is_ascii())
+    {
+        spellings.extend([
+            in_ascii(cased),
+            in_ascii(&in_json_string(cased)),
+            in_json_string(&in_ascii(cased)),
+        ]);
+    }
+    spellings.sort();
     spellings.dedup();
     spellings
+}
+
+fn in_json_string(text: &str) -> String {
+    let quoted = serde_json::Value::from(text).to_string();
+    quoted[1..quoted.len() - 1].to_owned()
+}
+
+fn in_ascii(text: &str) -> String {
+    let escaped = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii() => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    text.encode_utf16().map(escaped).collect()
 }

@@ -141,3 +141,23 @@ async fn trace_belongs_only_to_the_event_that_was_published_with_it(db: PgPool) 
         assert_eq!(read(&db, &format!("/v1/pipeline/events/{id}")).await["trace_header"], json!(trace));
     }
 }
+
+#[testkit::test(OwnSchema)]
+async fn text_is_found_whether_or_not_its_writer_has_escaped_it(db: PgPool) {
+    let written = [
+        r#"{"name": "José 😀"}"#,
+        r#"{"name": "Jos\u00e9 \ud83d\ude00"}"#,
+        r#"{"name": "JOS\u00C9 \uD83D\uDE00"}"#,
+    ];
+    for body in written.into_iter().chain([r#"{"name": "Jos\u00e8"}"#]) {
+        publish(&db, body).await;
+        // This is how a received message is stored.
+        let enqueue = sqlx::query("select tailcar_enqueue_job('news', jsonb_build_object('body', $1))");
+        enqueue.bind(body).execute(&db).await.unwrap();
+    }
+
+    let query = "contains=Jos%C3%A9%20%F0%9F%98%80";
+
+    assert_eq!(bodies(&db, query).await.0.len(), 3);
+    assert_eq!(read(&db, &format!("/v1/pipeline/jobs?{query}")).await["jobs"].as_array().unwrap().len(), 3);
+}
