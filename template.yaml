@@ -139,11 +139,12 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
     Default: ""
   # <<<
   AlarmEmail:
-    Description: "The address to email when an alarm fires or clears. AWS first sends it a confirmation link."
+    Description: >-
+      The address to email when an alarm fires or clears. AWS first sends it a confirmation link. Pass none if you subscribe to
+      AlarmTopicArn yourself.
     Type: String
-    Default: ""
-    AllowedPattern: ^([^@ ]+@[^@ ]+)?$
-    ConstraintDescription: must be empty or a single email address
+    AllowedPattern: ^(none|[^@ ]+@[^@ ]+)$
+    ConstraintDescription: must be a single email address, or none
   MaximumConcurrency:
     Description: >-
       How many invocations of each consumer run concurrently. Each uses up to four connections, plus any that handlers open.
@@ -179,7 +180,7 @@ Conditions:
   MakesS3Endpoint: !And [!Condition MakesEndpoints, !Not [!Equals [!Ref VpcEndpoints, interface]]]
   RestrictsEndpoints: !Equals [*endpoints-reach, this-account]
   SendsEvents: !Not [!Equals [*event-queues, ""]]
-  MailsAlarms: !Not [!Equals [!Ref AlarmEmail, ""]]
+  MailsAlarms: !Not [!Equals [!Ref AlarmEmail, none]]
   # CloudFormation lacks AWS::Lambda::Url in these regions. One !Or takes ten conditions.
   # >>> regions without function URLs
   HasFunctionUrls: !Not
@@ -603,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: e48ed3bfe39ab5eb
+      SchemaHash: 090d6a6323b5ce14
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here
@@ -1915,4 +1916,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"market","name":"market","code_uri":".","destinations":{"explain":{"max_receives":20},"news":{"max_receives":20},"price":{"max_receives":20}},"event_queues":[],"artifacts":true}
-# Digest: 4d9e045647ad3177
+# Digest: e02e51fd4c4a6121

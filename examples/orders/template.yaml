@@ -125,11 +125,12 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   # >>> parameters
   # <<<
   AlarmEmail:
-    Description: "The address to email when an alarm fires or clears. AWS first sends it a confirmation link."
+    Description: >-
+      The address to email when an alarm fires or clears. AWS first sends it a confirmation link. Pass none if you subscribe to
+      AlarmTopicArn yourself.
     Type: String
-    Default: ""
-    AllowedPattern: ^([^@ ]+@[^@ ]+)?$
-    ConstraintDescription: must be empty or a single email address
+    AllowedPattern: ^(none|[^@ ]+@[^@ ]+)$
+    ConstraintDescription: must be a single email address, or none
   MaximumConcurrency:
     Description: >-
       How many invocations of each consumer run concurrently. Each uses up to four connections, plus any that handlers open.
@@ -165,7 +166,7 @@ Conditions:
   MakesS3Endpoint: !And [!Condition MakesEndpoints, !Not [!Equals [!Ref VpcEndpoints, interface]]]
   RestrictsEndpoints: !Equals [*endpoints-reach, this-account]
   OnDemand: !Equals [!Ref Profile, on-demand]
-  MailsAlarms: !Not [!Equals [!Ref AlarmEmail, ""]]
+  MailsAlarms: !Not [!Equals [!Ref AlarmEmail, none]]
   # CloudFormation lacks AWS::Lambda::Url in these regions. One !Or takes ten conditions.
   # >>> regions without function URLs
   HasFunctionUrls: !Not
@@ -1477,4 +1478,4 @@ Outputs:
   # <<<
 
 # Made from: {"kind":"pipeline","name":"orders","code_uri":".","destinations":{"receipts":{"max_receives":45},"webhooks":{"max_receives":62}},"event_queues":[],"artifacts":false}
-# Digest: 2fe3ce02d68dbdac
+# Digest: b80d609b8ee9a9bb

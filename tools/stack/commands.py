@@ -21,6 +21,7 @@ from .lint import check as lint  # noqa: F401
 from .market import run as market  # noqa: F401
 from .parameters import write as parameters  # noqa: F401
 from .paths import HOME, PROJECT
+from .sam import STACK
 from .say import Failed, say
 from .smoke import run as smoke_test
 from .walk import walk  # noqa: F401
@@ -186,7 +187,9 @@ def picture():
 def tailcar(*arguments):
     now = _running()
     build(["tailcar"], HOME / "logs/build.log")
-    return subprocess.call([program("tailcar"), *arguments], env={**os.environ, **now["aws"]})
+    has_target = any(argument.partition("=")[0] in ("--stack", "--database", "migrate", "run", "worker", "init") for argument in arguments)
+    target = [] if has_target else ["--stack", STACK]
+    return subprocess.call([program("tailcar"), *target, *arguments], env={**os.environ, **now["aws"]})
 
 
 def _running():

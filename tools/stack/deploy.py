@@ -16,6 +16,7 @@ from botocore.exceptions import ClientError, WaiterError
 from samtranslator.yaml_helper import yaml_parse
 
 from . import aws, say, scaffold, state
+from .filled import without_mail
 from .paths import PROJECT, TEMPLATE
 from .say import Failed, run_logged, step
 
@@ -83,6 +84,7 @@ def _target():
 def put(now, stack, described, parameters):
     """Creates or updates a stack and waits until it is complete."""
     cloudformation = aws.client(now, "cloudformation")
+    parameters = {**without_mail(described), **parameters}
     options = {
         "StackName": stack,
         "TemplateURL": _upload(now, json.dumps(described).encode(), "template"),

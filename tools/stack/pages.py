@@ -4,6 +4,7 @@ import re
 
 from . import process
 from .deploy import program
+from .sam import STACK
 
 
 def serve(now, folder):
@@ -11,7 +12,7 @@ def serve(now, folder):
     (folder / "pages").mkdir(exist_ok=True)
     port, log = process.free_port(folder / "pages"), folder / "pages/pages.log"
     log.write_text("")
-    command = [program("tailcar"), "open", "--port", str(port)]
+    command = [program("tailcar"), "open", "--stack", STACK, "--port", str(port)]
 
     def addresses():
         return re.findall(r"^(http://\S+)\n", log.read_text(), flags=re.MULTILINE)

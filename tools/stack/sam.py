@@ -6,6 +6,7 @@ from pathlib import Path
 from samtranslator.yaml_helper import yaml_parse
 
 from . import emulator, tools
+from .filled import without_mail
 from .paths import PROJECT
 from .say import run_logged
 
@@ -22,9 +23,9 @@ def build(template, built, log):
 
 def deploy(built, now, parameters, log):
     """Deploys a build to the stack. Parameters that its template does not have are left out."""
-    known = yaml_parse((built / "template.yaml").read_text())["Parameters"]
-    chosen = {"Profile": "local", "DatabaseSecretArn": now["database_secret"], **parameters}
-    overrides = [f"{name}={value}" for name, value in chosen.items() if name in known]
+    described = yaml_parse((built / "template.yaml").read_text())
+    chosen = {"Profile": "local", "DatabaseSecretArn": now["database_secret"], **without_mail(described), **parameters}
+    overrides = [f"{name}={value}" for name, value in chosen.items() if name in described["Parameters"]]
     options = ["--config-file", CONFIG, "--template", built / "template.yaml"]
     _sam(["deploy", *options, "--stack-name", STACK, "--parameter-overrides", *overrides], now["aws"], log)
 

@@ -10,6 +10,7 @@ use tailcar::serve::Failed;
 #[tokio::main(flavor = "current_thread")]
 pub async fn main() -> Result<(), Failed> {
     deploy::serve(Plan {
+        owns_database: true,
         own: Some(&intraday::MIGRATIONS),
         check: Some(|| Box::pin(check_configuration())),
         ..Plan::default()

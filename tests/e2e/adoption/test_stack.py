@@ -8,7 +8,7 @@ import pytest
 from e2e.support import alarms
 from e2e.support.programs import until
 from e2e.support.ticks import TICK_GAPS
-from tools.stack import aws, deploy, process, sql, tools, walk, watched
+from tools.stack import aws, deploy, postgres, process, sql, tools, walk, watched
 from tools.stack.paths import HOME
 
 from .service import TUTORIAL
@@ -96,7 +96,9 @@ class TestStack:
         until(lambda: aws.invoke_or_fail(stack, stack["functions"]["relay"], {}) and self.rows("production", query))
 
     def deploy(self, database, *options, profile="manual"):
+        postgres.ensure_database(self.now["postgres"], database)
         parameters = [f"Profile={profile}", f"DatabaseName={database}", f"DatabaseSecretArn={self.now['database_secret']}"]
+        parameters.append("AlarmEmail=none")
         self.service.run("sam", "deploy", "--no-confirm-changeset", *options, "--parameter-overrides", *parameters)
 
     def edit(self, name, old, new):

@@ -65,6 +65,8 @@ class TestMarket:
 
     def test_parameters_keep_their_defaults_and_accept_what_they_did(self, subtests):
         for name, old in self.before["Parameters"].items():
+            if name == "AlarmEmail":  # it has become required
+                continue
             with subtests.test(name):
                 new = self.after["Parameters"][name]
                 assert new["Type"] == old["Type"]

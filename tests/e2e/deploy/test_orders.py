@@ -32,7 +32,7 @@ class TestOrders:
         sessions = "select distinct ssl from pg_stat_ssl join pg_stat_activity using (pid) where usename = 'functions'"
         assert stack.rows(sessions) == [[True]]
 
-    def test_deploy_refuses_an_empty_database_name_and_says_when_it_creates_the_database(self, servers):
+    def test_deploy_refuses_an_empty_database_name_or_a_misspelt_one(self, servers):
 
         def deploy_with(name):
             deploy.deploy(
@@ -44,10 +44,12 @@ class TestOrders:
         with pytest.raises(Failed, match="DatabaseName is a URL") as refusal:
             deploy_with("postgres://ada:s3cret@db/shop")
         assert "s3cret" not in str(refusal.value)
-        deploy_with("misspelt")
+        with pytest.raises(Failed, match="does not exist: correct its name"):
+            deploy_with("misspelt")
+        deploy_with("tailcar")
 
         named = aws.outputs(servers.now, "orders")["OutboxDatabase"]
-        assert re.search("^misspelt at .* did not exist", named)
+        assert re.search("^tailcar at ", named)
         command = [deploy.program("tailcar"), "status", "--stack=orders"]
         said = subprocess.run(command, env=os.environ | servers.now["aws"], capture_output=True, text=True, check=True).stderr
         assert said == f"Using the stack orders in {servers.now['aws']['AWS_REGION']}, with the database {named}\n"

@@ -48,17 +48,13 @@ def log_in_as_owner(server, migrator, attributes=""):
     migrator.secret["username"] = "owner"
 
 
-@pytest.mark.parametrize(
-    ("before", "logins", "words"),
-    [("select", "none", "to create database"), ("create database shop owner owner", "iam", "permission denied to create role")],
-)
-def test_statement_for_an_owner_without_attributes_lets_the_deploy_succeed(server, migrator, before, logins, words):
+def test_statement_for_an_owner_without_attributes_lets_the_deploy_succeed(server, migrator):
     log_in_as_owner(server, migrator)
-    sql.execute(server, before)
+    sql.execute(server, "create database shop owner owner")
     # Through a pooler the functions' login is not tried, for which this server would need IAM.
-    migrator.variables |= {"DATABASE_LOGINS": logins, "FUNCTION_POOLER_HOST": "127.0.0.1"}
+    migrator.variables |= {"DATABASE_LOGINS": "iam", "FUNCTION_POOLER_HOST": "127.0.0.1"}
 
-    sql.execute(server, remedy(migrator, words).strip("`"))
+    sql.execute(server, remedy(migrator, "permission denied to create role").strip("`"))
 
     migrator.succeeds()
 
@@ -74,7 +70,8 @@ def test_statements_for_a_database_of_another_user_let_the_deploy_succeed(server
     migrator.succeeds()
 
 
-def test_secret_without_a_host_works_with_the_parameter(migrator):
+def test_secret_without_a_host_works_with_the_parameter(server, migrator):
+    sql.execute(server, "create database shop")
     host = migrator.secret.pop("host")
 
     assert "`DatabaseHost`" in remedy(migrator, "nor DATABASE_HOST specifies the database host")
@@ -98,6 +95,7 @@ def test_database_in_latin1_is_replaced_beside_it_with_the_statement_of_the_refe
 
 
 def test_each_failure_of_tls_has_a_row_whose_remedy_lets_the_deploy_succeed(server, migrator):
+    sql.execute(server, "create database shop")
     del migrator.secret["sslmode"]
     migrator.secret["host"] = "localhost"
     assert "turn it on" in remedy(migrator, "server does not support TLS")
@@ -126,10 +124,11 @@ def test_each_failure_of_tls_has_a_row_whose_remedy_lets_the_deploy_succeed(serv
     migrator.succeeds()
 
 
-def test_migrator_that_is_invoked_again_uses_the_database_that_its_secret_names_by_then(migrator):
+def test_migrator_that_is_invoked_again_uses_the_database_that_its_secret_names_by_then(server, migrator):
     del migrator.variables["DATABASE_NAME"]
     with migrator.sandbox() as function:
         for name in ("old", "restored"):
+            sql.execute(server, f"create database {name}")
             migrator.secret["dbname"] = name
 
             assert function.invoke({})["database"].startswith(f"{name} at ")

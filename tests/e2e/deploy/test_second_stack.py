@@ -36,6 +36,7 @@ def test_second_stack_is_refused_and_rolled_back_unless_it_shares_or_the_first_i
 
     put("production")
     staging_is_refused("ROLLBACK_COMPLETE")
+    sql.execute(now["postgres"], "create database staging")
     put("staging", DatabaseName="staging")
     staging_is_refused("UPDATE_ROLLBACK_COMPLETE")
     assert aws.environment(now, "staging-relay")["DATABASE_NAME"] == "staging"

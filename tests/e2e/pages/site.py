@@ -42,7 +42,7 @@ class Site:
 
     def run(self, environment, *arguments):
         """Runs the command `tailcar`; returns its exit code and its output, as JSON if it succeeded."""
-        command = [deploy.program("tailcar"), *arguments]
+        command = [deploy.program("tailcar"), "--stack=tailcar", *arguments]
         ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
         return ended.returncode, json.loads(ended.stdout) if ended.stdout else ended.stderr
 

@@ -32,7 +32,7 @@ class FirstDeploy(unittest.TestCase):
         self.login = {"username": "postgres", "password": self.server["password"], "sslmode": "disable"}
         self.address = {"host": "127.0.0.1", "port": self.server["port"]}
 
-    def test_secret_that_says_where_the_database_is_is_the_only_answer(self):
+    def test_secret_that_says_where_the_database_is_is_the_only_answer_about_it(self):
         self.is_green(self.guided({**self.login, **self.address}))
 
     def test_answers_stay_out_of_the_tracked_file_and_a_later_deploy_needs_none(self):
@@ -65,7 +65,7 @@ class FirstDeploy(unittest.TestCase):
 
     def guided(self, secret, **answers):
         """Answers the questions, most of them with Enter."""
-        answers["DatabaseSecretArn"] = aws.keep_secret(self.now, "first", secret)
+        answers |= {"DatabaseSecretArn": aws.keep_secret(self.now, "first", secret), "AlarmEmail": "none"}
         typed = [
             *("", self.now["aws"]["AWS_REGION"]),
             *(answers.get(name, "") for name in whole()["Parameters"]),

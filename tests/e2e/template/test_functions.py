@@ -121,9 +121,9 @@ class Settings(unittest.TestCase):
                 self.assertEqual(int(log["RetentionInDays"]), 30)
 
     @market_only
-    def test_guided_deploy_has_at_most_seventeen_questions_each_with_a_default(self):
+    def test_guided_deploy_has_at_most_seventeen_questions_and_only_the_alarms_address_has_no_default(self):
         """SAM demands an answer to every hidden parameter, so there is none."""
         declared = whole()["Parameters"]
         self.assertLessEqual(len(declared), 17)
-        self.assertEqual([name for name, part in declared.items() if "Default" not in part], [])
+        self.assertEqual([name for name, part in declared.items() if "Default" not in part], ["AlarmEmail"])
         self.assertEqual([name for name, part in declared.items() if part.get("NoEcho")], [])

@@ -17,8 +17,8 @@ use crate::jobs::{self, Search};
 use crate::open::Open;
 use crate::output::{self, Format};
 use crate::python::{self, App, bundle};
-use crate::stack::{NoStack, Stack};
-use crate::target::{DEFAULT_STACK, Target};
+use crate::stack::Stack;
+use crate::target::Target;
 use crate::{Error, database_url, events, smoke, spellings, status, table};
 
 const HANDLERS_ACCOUNT: &str =
@@ -26,9 +26,8 @@ const HANDLERS_ACCOUNT: &str =
 
 /// Install, inspect and manage a Tailcar outbox and its jobs.
 ///
-/// Prints tables on a terminal and JSON otherwise. Connects to a deployed stack with your AWS credentials, or directly to
-/// a database. By default, uses the outbox at DATABASE_URL if `tailcar migrate` installed it, and otherwise the stack
-/// named tailcar. If there is no such stack, uses the database. Fails if DATABASE_URL is set but the database cannot be read.
+/// Prints tables on a terminal and JSON otherwise. Connects directly to the database at DATABASE_URL or, with --stack, to a
+/// deployed stack with your AWS credentials.
 ///
 /// Exits with 1 if it finds dead jobs, a paused or blocked destination, or jobs that it cannot change. To detect
 /// other problems, use `status --check`. Exits with 2 if the command fails.
@@ -41,7 +40,7 @@ struct Arguments {
     stack: Option<String>,
     #[command(flatten)]
     account: Account,
-    /// Connect directly to the database, using DATABASE_URL or DATABASE_IAM_USER, instead of a stack.
+    /// Connect directly to the database, using DATABASE_URL or DATABASE_IAM_USER. This is the default.
     #[arg(long, global = true)]
     database: bool,
     /// Print JSON instead of tables, even on a terminal.
@@ -178,14 +177,10 @@ async fn run(Arguments { stack, account, database, json, table, command }: Argum
         #[cfg(unix)]
         Command::Worker(options) => crate::worker::run(options).await?,
         Command::Bundle { pipeline, folder } => bundle::write(&pipeline, &folder)?,
-        Command::Smoke if database => {
-            return Err("smoke requires a stack: pass --stack, not --database".into());
+        Command::Smoke => return smoke::run(&find(stack, database, &account).await?).await,
+        Command::DatabaseUrl => {
+            output::line(database_url::sign(&find(stack, database, &account).await?).await?)?;
         }
-        Command::Smoke => return smoke::run(&find(stack, &account).await?).await,
-        Command::DatabaseUrl if database => {
-            return Err("database-url requires a stack: pass --stack, not --database".into());
-        }
-        Command::DatabaseUrl => output::line(database_url::sign(&find(stack, &account).await?).await?)?,
         Command::Migrate { .. } if stack.is_some() => {
             return Err("a stack has its own migrator; omit --stack to migrate DATABASE_URL".into());
         }
@@ -200,13 +195,11 @@ async fn run(Arguments { stack, account, database, json, table, command }: Argum
     Ok(true)
 }
 
-async fn find(stack: Option<String>, account: &Account) -> Result<Stack, Error> {
-    match Stack::find(stack.as_deref().unwrap_or(DEFAULT_STACK), account).await {
-        Err(error) if stack.is_none() && error.is::<NoStack>() => {
-            Err(format!("{error}. The default stack is {DEFAULT_STACK}; specify yours with --stack").into())
-        }
-        found => found,
-    }
+async fn find(stack: Option<String>, database: bool, account: &Account) -> Result<Stack, Error> {
+    let name = stack
+        .filter(|_| !database)
+        .ok_or("this command requires a stack: pass --stack NAME, and not --database")?;
+    Stack::find(&name, account).await
 }
 
 async fn operate(target: Target, operation: Operation, format: Format) -> Result<bool, Error> {

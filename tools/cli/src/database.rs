@@ -49,9 +49,9 @@ pub struct Database {
 }
 
 impl Database {
-    /// Whether `DATABASE_URL` has a value, valid or not.
-    pub fn has_url() -> bool {
-        is_set("DATABASE_URL")
+    /// Whether the environment names a database, validly or not.
+    pub fn is_configured() -> bool {
+        ["DATABASE_URL", "DATABASE_IAM_USER", "DATABASE_SECRET_ARN"].into_iter().any(is_set)
     }
 
     /// Reads the login from the environment, but does not connect yet. The connections send no session settings as startup
@@ -60,9 +60,7 @@ impl Database {
         let url = UrlLogin::from_environment()?.map(Arc::new);
         let source: Arc<dyn Source> = match &url {
             Some(url) => Arc::clone(url) as _,
-            None if is_set("DATABASE_IAM_USER") || is_set("DATABASE_SECRET_ARN") => {
-                Arc::new(Login::from_environment(&account.load().await)?)
-            }
+            None if Self::is_configured() => Arc::new(Login::from_environment(&account.load().await)?),
             None => return Err(format!("DATABASE_URL is not set: {EXPORT_URL}").into()),
         };
         Ok(Self { keeper: Arc::new(Keeper::new(pool::lazy(source.initial(), 2), source)), url })
@@ -113,13 +111,13 @@ impl Database {
     }
 
     pub async fn migrate(&self) -> Result<(), Error> {
-        let existed = match self.keeper.connect(CONNECT_TIMEOUT).await {
-            Ok(connection) => connection.close().await.map(|()| true)?,
-            // The server was reached but has refused the login, perhaps because the database does not exist yet.
-            // `tailcar::migrate` below then creates the database, or reports the error.
-            Err(login::Error::Connect(error)) if is_from_server(&error) => false,
+        match self.keeper.connect(CONNECT_TIMEOUT).await {
+            Ok(connection) => connection.close().await?,
+            // The server was reached but has refused the login, perhaps because the database does not exist.
+            // `tailcar::migrate` below then says what to do.
+            Err(login::Error::Connect(error)) if is_from_server(&error) => {}
             Err(error) => return Err(self.cannot_connect(&error)),
-        };
+        }
         // Without a cache, sqlx gives its prepared statements no names. Named ones would stay in the server process of a pooler
         // that does not track them.
         self.pool().set_connect_options((*self.pool().connect_options()).clone().statement_cache_capacity(0));
@@ -128,9 +126,6 @@ impl Database {
         let lines = tracing_subscriber::fmt().with_writer(std::io::stderr).without_time().with_target(false);
         lines.with_level(false).finish().with(waits).try_init()?;
         let migrated = tailcar::migrate(self.pool()).await?;
-        if !existed {
-            eprintln!("warning: {self} did not exist, so it was created");
-        }
         for migration in &migrated.applied {
             output::line(format_args!("applied {migration}"))?;
         }
@@ -149,7 +144,7 @@ impl Database {
         Ok(())
     }
 
-    pub async fn has_outbox(&self) -> Result<bool, Error> {
+    async fn has_outbox(&self) -> Result<bool, Error> {
         Ok(migrate::find_outbox(&mut self.log_in().await?).await?.is_some())
     }
 

@@ -16,12 +16,6 @@ use crate::signed::{Client, Request};
 use crate::table::plain;
 use crate::{Error, samconfig};
 
-/// The error for a CloudFormation stack that does not exist, as opposed to one that cannot be reached. It is also the error if
-/// no AWS region is configured.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct NoStack(String);
-
 pub struct Stack {
     /// The function `api`, which serves all reads.
     reads: Function,
@@ -39,11 +33,11 @@ impl Stack {
     /// With `AWS_ENDPOINT_URL`, it looks for the stack in a local emulator of AWS.
     pub async fn find(name: &str, account: &Account) -> Result<Self, Error> {
         let config = account.load().await;
-        let region = config.region().ok_or_else(|| NoStack(no_region(account)))?;
+        let region = config.region().ok_or_else(|| no_region(account))?;
         let Description { outputs, parameters } = match cloudformation::describe(&config, name).await {
             Ok(description) => description,
             Err(cloudformation::Error::NoStack(message)) => {
-                return Err(NoStack(not_found(&message, region.as_ref(), account)).into());
+                return Err(not_found(&message, region.as_ref(), account).into());
             }
             Err(error) => return Err(format!("cannot read stack {name}: {}", Chain(&error)).into()),
         };

@@ -16,7 +16,7 @@ pub async fn warn_if_none(stack: &Stack) {
     match has_confirmed_subscriber(stack, topic).await {
         Ok(true) => {}
         Ok(false) => {
-            let remedy = match stack.parameters.get("AlarmEmail").filter(|address| !address.is_empty()) {
+            let remedy = match stack.parameters.get("AlarmEmail").filter(|address| address.contains('@')) {
                 Some(address) => format!("open the link in the email that AWS sent to {address}"),
                 None => format!("deploy with AlarmEmail=you@example.com, or subscribe to {topic}"),
             };

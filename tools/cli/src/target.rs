@@ -1,7 +1,7 @@
 //! The *target* is what a subcommand works on: either a pipeline's CloudFormation stack, or a database. With a stack, requests
 //! go to the HTTP API in its Lambda functions. With a database, the same API runs in this process.
 //!
-//! A failure to reach one target never makes the command fall back to the other, which might change the wrong
+//! Only `--stack` chooses a stack, so the command never falls back from one target to the other, which might change the wrong
 //! jobs. The chosen target is named on standard error.
 
 use axum::Router;
@@ -9,7 +9,6 @@ use axum::body::to_bytes;
 use axum::http::{self, Request, header};
 use reqwest::Response;
 use serde_json::Value;
-use tailcar::lambda::telemetry::Chain;
 use tailcar::repair::operator::ReportWithNotes;
 use tailcar::repair::operator::wire::{self, Report};
 use tower::ServiceExt;
@@ -20,9 +19,9 @@ use tracing_subscriber::prelude::*;
 use crate::Error;
 use crate::account::Account;
 use crate::database::Database;
-use crate::stack::{NoStack, Stack, checked};
+use crate::stack::{Stack, checked};
 
-pub const DEFAULT_STACK: &str = "tailcar";
+const NO_TARGET: &str = "pass --stack NAME for a stack on AWS, or export DATABASE_URL for a database";
 
 pub enum Target {
     Stack(Box<Stack>),
@@ -33,52 +32,10 @@ impl Target {
     pub async fn choose(stack: Option<String>, database: bool, account: &Account) -> Result<Self, Error> {
         match (stack, database) {
             (Some(_), true) => Err("pass either --stack or --database, not both".into()),
-            (Some(name), false) => Self::stack(&name, account).await,
-            (None, true) => Self::database(Database::from_environment(account).await?).await,
-            (None, false) => Self::by_default(account).await,
+            (Some(name), false) => Ok(Self::Stack(Box::new(Stack::find(&name, account).await?))),
+            (None, false) if !Database::is_configured() => Err(NO_TARGET.into()),
+            (None, _) => Self::database(Database::from_environment(account).await?).await,
         }
-    }
-
-    /// Chooses the target if neither `--stack` nor `--database` was given.
-    ///
-    /// The database in `DATABASE_URL` is chosen if it has an outbox.
-    /// Otherwise the CloudFormation stack named `tailcar` is chosen, and the database only if that stack does not exist.
-    /// Setting `DATABASE_URL` is not enough by itself, since a script that means the stack may have that variable for other
-    /// purposes.
-    ///
-    /// A `DATABASE_URL` that cannot be read is an error, since the user might have meant that database.
-    async fn by_default(account: &Account) -> Result<Self, Error> {
-        let has_outbox = async {
-            if !Database::has_url() {
-                return Ok(false);
-            }
-            Database::from_environment(account).await?.has_outbox().await
-        };
-        let has_outbox = has_outbox.await.map_err(|error: Error| {
-            let error = Chain(&*error);
-            format!("{error}. Nothing was done; if you meant a stack on AWS, add --stack {DEFAULT_STACK} or its name")
-        })?;
-        if has_outbox {
-            return Self::database(Database::from_environment(account).await?).await;
-        }
-        match Self::stack(DEFAULT_STACK, account).await {
-            Err(no_stack) if no_stack.is::<NoStack>() => {
-                let database = Database::from_environment(account).await;
-                let neither = |error: Error| format!("no stack found ({no_stack}), and {}", Chain(&*error));
-                Self::database(database.map_err(neither)?).await
-            }
-            Err(error) if Database::has_url() => {
-                let error = Chain(&*error);
-                Err(format!("Tailcar is not installed in the database at DATABASE_URL: run `tailcar migrate`. The stack lookup \
-                    also failed: {error}")
-                    .into())
-            }
-            stack => stack,
-        }
-    }
-
-    async fn stack(name: &str, account: &Account) -> Result<Self, Error> {
-        Ok(Self::Stack(Box::new(Stack::find(name, account).await?)))
     }
 
     async fn database(database: Database) -> Result<Self, Error> {

@@ -92,11 +92,12 @@ Parameters: # `sam deploy --guided` asks for each in this order; docs/deploy.md 
   # >>> parameters
   # <<<
   AlarmEmail:
-    Description: "The address to email when an alarm fires or clears. AWS first sends it a confirmation link."
+    Description: >-
+      The address to email when an alarm fires or clears. AWS first sends it a confirmation link. Pass none if you subscribe to
+      AlarmTopicArn yourself.
     Type: String
-    Default: ""
-    AllowedPattern: ^([^@ ]+@[^@ ]+)?$
-    ConstraintDescription: must be empty or a single email address
+    AllowedPattern: ^(none|[^@ ]+@[^@ ]+)$
+    ConstraintDescription: must be a single email address, or none
   MaximumConcurrency:
     Description: >-
       How many invocations of each consumer run concurrently. Each uses up to four connections, plus any that handlers open.
@@ -152,7 +153,7 @@ Conditions:
   {% else %}
   OnDemand: !Equals [!Ref Profile, on-demand]
   {% endif %}
-  MailsAlarms: !Not [!Equals [!Ref AlarmEmail, ""]]
+  MailsAlarms: !Not [!Equals [!Ref AlarmEmail, none]]
   # CloudFormation lacks AWS::Lambda::Url in these regions. One !Or takes ten conditions.
   # >>> regions without function URLs
   HasFunctionUrls: !Not

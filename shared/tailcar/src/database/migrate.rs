@@ -8,7 +8,7 @@
 
 use sqlx::migrate::{MigrateError, Migration};
 use sqlx::pool::PoolConnection;
-use sqlx::{AssertSqlSafe, Connection, PgConnection, PgPool, Postgres};
+use sqlx::{PgConnection, PgPool, Postgres};
 
 pub use super::own_migrations::migrate_own;
 use super::release::{CHECKSUMS_FROM, MIGRATOR, REVISION};
@@ -27,8 +27,6 @@ const UNTRANSLATABLE: &str = "22P05";
 const USE_UTF8: &str = "use a database that was created with `encoding 'UTF8' template template0`";
 pub(super) const MIGRATE_DIRECTLY: &str =
     "migrate once over a direct connection, or through a pooler in session mode";
-/// The database that every server has.
-const ALWAYS_THERE: &str = "postgres";
 
 /// What a run of the migrator has applied, and what it has found out about the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +45,7 @@ pub struct Migrated {
 /// Installs the outbox in the schema `tailcar_outbox`, or upgrades the outbox that the database already has.
 ///
 /// It does not touch the service's own tables or its record of migrations. Any number of processes may call it each time they
-/// start. It also creates the database if that is missing, and restores lost roles, permissions, indexes and sequences.
+/// start. It also restores lost roles, permissions, indexes and sequences.
 ///
 /// Tables and functions change in a single transaction, as the outbox's owner, whose role the user must have. Indexes are built
 /// afterwards. Both work through a pooler in transaction mode, but an upgrade that builds an index needs two of its server
@@ -55,12 +53,12 @@ pub struct Migrated {
 ///
 /// # Errors
 ///
-/// - [`Error::NoDatabase`] if the database does not exist and the user may not create it.
+/// - [`Error::NoDatabase`] if the database does not exist.
 /// - [`Error::Migration`] if a migration has failed, was edited after it was applied, or cannot run through the pooler. The
 ///   next call tries again.
 /// - [`Error::Database`] if no connection can be opened.
 pub async fn install(db: &PgPool) -> Result<Migrated, Error> {
-    let mut session = Session::open(connect(db).await?.0.detach()).await?;
+    let mut session = Session::open(connect(db).await?.detach()).await?;
     let mut migrated = Box::pin(bring_up_to_date(&mut session, db)).await.map_err(explain_encoding);
     if let Err(MigrateError::Execute(error) | MigrateError::ExecuteMigration(error, _)) = &mut migrated
         && is_locked(error)
@@ -253,23 +251,38 @@ fn needs_second_connection(migration: &Migration) -> MigrateError {
     MigrateError::Source(refusal.into())
 }
 
-/// Connects to the database, and creates it if it does not exist. Also returns whether it was missing.
-pub(crate) async fn connect(db: &PgPool) -> Result<(PoolConnection<Postgres>, bool), Error> {
-    match db.acquire().await {
-        Err(sqlx::Error::Database(refusal)) if refusal.code().as_deref() == Some(UNDEFINED_DATABASE) => {}
-        other => return Ok((other?, false)),
-    }
-    let options = db.connect_options();
-    let name = options.get_database().unwrap_or_default();
-    let mut server = PgConnection::connect_with(&options.as_ref().clone().database(ALWAYS_THERE)).await?;
+/// Connects to the database. One that does not exist is an error, since its name is more likely misspelt than new.
+pub(crate) async fn connect(db: &PgPool) -> Result<PoolConnection<Postgres>, Error> {
+    db.acquire().await.map_err(|error| match &error {
+        sqlx::Error::Database(refusal) if refusal.code().as_deref() == Some(UNDEFINED_DATABASE) => {
+            let options = db.connect_options();
+            Error::NoDatabase(options.get_database().unwrap_or(options.get_username()).to_owned(), error)
+        }
+        _ => error.into(),
+    })
+}
+
+/// Creates the database if it does not exist.
+#[cfg(feature = "lambda")]
+pub(crate) async fn create_if_missing(db: &PgPool) -> Result<(), Error> {
+    use sqlx::{AssertSqlSafe, Connection};
+
+    /// The database that every server has.
+    const ALWAYS_THERE: &str = "postgres";
+
+    let name = match connect(db).await {
+        Err(Error::NoDatabase(name, _)) => name,
+        other => return other.map(drop),
+    };
+    let mut server =
+        PgConnection::connect_with(&(*db.connect_options()).clone().database(ALWAYS_THERE)).await?;
     let quoted = name.replace('"', "\"\"");
     let create = sqlx::raw_sql(AssertSqlSafe(format!("create database \"{quoted}\"")));
     // Another migrator may have created it meanwhile.
     if let Err(refusal) = create.execute(&mut server).await
         && db.acquire().await.is_err()
     {
-        return Err(Error::NoDatabase(name.to_owned(), refusal));
+        return Err(Error::NoDatabase(name, refusal));
     }
-    server.close().await?;
-    Ok((db.acquire().await?, true))
+    Ok(server.close().await?)
 }

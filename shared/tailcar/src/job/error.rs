@@ -45,7 +45,7 @@ pub enum Error {
         /// What the database has instead, or `none`.
         there: String,
     },
-    /// The database to migrate is missing, and could not be created.
+    /// The database to migrate does not exist.
     NoDatabase(String, sqlx::Error),
     /// The PostgreSQL users with which Tailcar's functions log in could not be set up, for example because a role does not exist
     /// or cannot be granted. An operator has to investigate.
@@ -80,11 +80,12 @@ impl fmt::Display for Error {
                 "{}; run the migrator (`tailcar migrate`, `tailcar::migrate` in Rust, or a deploy)",
                 too_old(needed, there)
             ),
-            Self::NoDatabase(name, _) => write!(
-                f,
-                "the database \"{name}\" does not exist, and this user is not allowed to create it: create it, or use an existing \
-                 database"
-            ),
+            Self::NoDatabase(name, _) => {
+                write!(
+                    f,
+                    "the database \"{name}\" does not exist: correct its name, or create it with `createdb`"
+                )
+            }
             Self::Logins(_) => f.write_str("failed to create the login users"),
         }
     }

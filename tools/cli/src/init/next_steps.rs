@@ -98,7 +98,7 @@ impl NextSteps {
 {network}
 Or deploy with a new Aurora cluster, which costs money even when idle and outlives the stack{aurora}
 
-Add AlarmEmail=you@example.com to receive alarms by email. If the first deploy fails, fix the problem given in the
+AlarmEmail is the address that receives the alarms, or none. If the first deploy fails, fix the problem given in the
 failure reason, then rerun these commands."
         )
     }
@@ -245,7 +245,11 @@ mod tests {
         };
         let (one, two) = (template(&["audit"]), template(&["audit", "crm"]));
         for (new, old, command) in [
-            (&one, None, "--parameter-overrides NewDatabase=aurora DatabaseName=shop AuditQueueArn=…\n"),
+            (
+                &one,
+                None,
+                "--parameter-overrides NewDatabase=aurora DatabaseName=shop AuditQueueArn=… AlarmEmail=…\n",
+            ),
             (&one, Some(&one), "sam deploy\n"),
             (&two, Some(&one), "sam deploy --parameter-overrides CrmQueueArn=…\n"),
         ] {

@@ -1,7 +1,6 @@
 //! Which stack or database the command works on, and that it says so. A server on loopback plays the stack.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -85,50 +84,28 @@ impl Stack {
 }
 
 #[testkit::test(OwnSchema)]
-async fn database_url_that_cannot_be_read_never_leads_to_the_stack(db: PgPool) {
+async fn aws_is_used_only_if_a_stack_is_named(db: PgPool) {
     let stack = Stack::with(&[], &[]).await;
-    let two_outboxes =
-        url_after(&db, "create function public.tailcar_insert_jobs() returns int return 1").await;
-    let options = || (*db.connect_options()).clone();
-    for url in [
-        "postgres://127.0.0.1:1/shop".as_bytes(),
-        options().username("nobody_here").to_url_lossy().as_str().as_bytes(),
-        options().database("not_here").to_url_lossy().as_str().as_bytes(),
-        two_outboxes.as_bytes(),
-        b"postgres://127.0.0.1:port/shop",
-        b"host=127.0.0.1 dbname=shop",
-        b"postgres://127.0.0.1:1/\xff",
+    let with_outbox = url_after(&db, "select").await;
+    assert_says(stack.run(&with_outbox, "status").await, 0, "Using the database test_");
+    testkit::pools::empty(&db).await;
+    let misspelt = (*db.connect_options()).clone().database("not_here").to_url_lossy();
+    for (url, said) in [
+        ("", "pass --stack NAME"),
+        (&with_outbox, "install one with `tailcar migrate`"),
+        (misspelt.as_str(), "cannot connect to the database not_here"),
+        ("postgres://127.0.0.1:port/shop", "DATABASE_URL"),
     ] {
-        let url = OsStr::from_bytes(url);
-        for arguments in [CANCEL, "pause mail --why outage", "status"] {
-            assert_says(stack.run(url, arguments).await, 2, "add --stack tailcar");
-            assert_eq!(stack.take_requests(), [""; 0], "{arguments} with {}", url.display());
+        for arguments in [CANCEL, "resume mail --why over", "status"] {
+            assert_says(stack.run(url, arguments).await, 2, said);
         }
+        for arguments in ["smoke", "database-url"] {
+            assert_says(stack.run(url, arguments).await, 2, "pass --stack NAME");
+        }
+        assert_eq!(stack.take_requests(), [""; 0], "{url}");
         assert_says(stack.run(url, &format!("{CANCEL} --stack shop")).await, 0, "Using the stack shop");
         stack.take_requests();
     }
-}
-
-#[testkit::test(OwnSchema)]
-async fn default_is_the_stack_unless_the_database_has_an_outbox(db: PgPool) {
-    let stack = Stack::with(&[], &[]).await;
-    let url = url_after(&db, "select").await;
-    assert_says(stack.run(&url, "status").await, 0, "Using the database test_");
-    assert_eq!(stack.take_requests(), [""; 0]);
-
-    assert_says(stack.run("", CANCEL).await, 0, "Using the stack tailcar");
-    testkit::pools::empty(&db).await;
-    assert_says(stack.run(&url, CANCEL).await, 0, "Using the stack tailcar");
-}
-
-#[testkit::test(Empty)]
-async fn missing_outbox_is_named_if_the_stack_cannot_be_used_either(db: PgPool) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let stack =
-        Stack { address: format!("http://{}", listener.local_addr().unwrap()), requests: Arc::default() };
-    tokio::spawn(axum::serve(listener, Router::new()).into_future());
-    let said = stack.run(db.connect_options().to_url_lossy().as_str(), "status").await;
-    assert_says(said, 2, "run `tailcar migrate`. The stack lookup also failed: cannot read stack");
 }
 
 #[tokio::test]
@@ -156,7 +133,9 @@ login_session = another
     for (profile, code, text) in [("login", 0, "Using"), ("process", 0, "Using"), ("logged-out", 2, "login")]
     {
         assert_says(
-            stack.run_with(&[("HOME", home), ("AWS_PROFILE", profile)], "", CANCEL).await,
+            stack
+                .run_with(&[("HOME", home), ("AWS_PROFILE", profile)], "", &format!("{CANCEL} --stack shop"))
+                .await,
             code,
             text,
         );
@@ -259,7 +238,7 @@ async fn stack_is_named_with_the_database_that_it_reports() {
         let stack = Stack::with(&[("OutboxDatabase", reported)], &[("DatabaseName", "shop")]).await;
         for arguments in [CANCEL, "resume mail --why over", "status", "smoke"] {
             let named = format!("Using the stack tailcar in eu-west-1, with the database {database}\n");
-            assert_says(stack.run("", arguments).await, 0, &named);
+            assert_says(stack.run("", &format!("{arguments} --stack tailcar")).await, 0, &named);
         }
     }
 }
@@ -273,7 +252,7 @@ async fn with_lambda(stack: &Stack, lambda: Router, arguments: &str) -> (i32, St
         ("AWS_ENDPOINT_URL", &format!("http://{}", server.address)),
         ("AWS_ENDPOINT_URL_CLOUDFORMATION", &stack.address),
     ];
-    stack.run_with(&variables, "", arguments).await
+    stack.run_with(&variables, "", &format!("{arguments} --stack shop")).await
 }
 
 #[tokio::test]
@@ -396,7 +375,7 @@ async fn smoke_passes_and_warns_only_if_the_functions_could_exhaust_the_database
 #[tokio::test]
 async fn database_url_says_which_stacks_have_one() {
     let stack = Stack::with(&[], &[("DatabaseSecretArn", "arn")]).await;
-    assert_says(stack.run("", "database-url").await, 2, "NewDatabase=aurora");
+    assert_says(stack.run("", "database-url --stack shop").await, 2, "NewDatabase=aurora");
     assert_says(stack.run("", "database-url --database").await, 2, "not --database");
 }
 

@@ -1,7 +1,6 @@
 //! One run of the migrator, the Lambda function that brings the database schema up to date. A panic or a timeout is reported like
 //! any other error.
 
-use std::cell::Cell;
 use std::panic::AssertUnwindSafe;
 use std::time::{Duration, Instant};
 
@@ -29,7 +28,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// A failed migration is retried only if this much of the invocation is left. With less, the retry would report a timeout instead
 /// of its real error.
 const ATTEMPT: Duration = Duration::from_secs(30);
-const CREATED: &str = "did not exist, so the migrator created it";
 const ABORTS: &str = "a job that panics aborts its whole batch: set panic = \"unwind\" in [profile.release]";
 
 #[derive(Debug, thiserror::Error)]
@@ -84,8 +82,7 @@ pub struct Migrated {
     pub own: Vec<String>,
     /// The prefix that the names of this outbox's database roles share.
     pub role_prefix: String,
-    /// The database's name and address, with a remark if the migrator had to create it. A misspelt name causes no error but a new
-    /// database, so that remark is the only sign of one.
+    /// The database's name and address.
     pub database: String,
 }
 
@@ -115,9 +112,6 @@ pub struct Migration<'a> {
     pub open_port: Option<u16>,
     /// Whether the CloudFormation stack has created the database's Aurora cluster, instead of using an existing server.
     pub is_stacks_cluster: bool,
-    /// Whether an attempt at the current request has created the database. It is kept here, because a later attempt would only
-    /// see that the database exists.
-    pub has_created: Cell<bool>,
 }
 
 impl Migration<'_> {
@@ -127,7 +121,6 @@ impl Migration<'_> {
     /// CloudFormation stack runs the jobs of this database, and that the other Lambda functions can log in. It retries transient
     /// errors for some minutes.
     pub async fn run_in_deploy(&self, stack: Stack<'_>, time_left: TimeLeft) -> Result<Migrated, Error> {
-        self.has_created.set(false);
         let begun = Instant::now();
         let retry_for = if self.is_stacks_cluster { RETRY_CLUSTER_FOR } else { RETRY_FOR };
         loop {
@@ -158,22 +151,13 @@ impl Migration<'_> {
 
     /// Returns the text with which `error` fails a deploy.
     pub async fn reason(&self, error: &Error) -> String {
-        // The next deploy will find that the database exists, so only this one can say that it has created it.
-        let creation = self.creation().map(|creation| format!("{creation}; then "));
         let remedy = Box::pin(self.remedy(error)).await.map(|remedy| format!("{remedy}. The error was: "));
-        format!("{}{}{}", creation.unwrap_or_default(), remedy.unwrap_or_default(), Chain(error))
+        format!("{}{}", remedy.unwrap_or_default(), Chain(error))
     }
 
     /// Migrates within `time_left`. Calling it again is harmless, whatever the error.
     pub async fn run(&self, time_left: TimeLeft) -> Result<Migrated, Error> {
-        self.has_created.set(false);
         self.attempt(None, time_left).await
-    }
-
-    /// Returns a notice for a person if the last call of `run` or `run_in_deploy` had to create the database, which may mean that
-    /// its name is misspelt.
-    pub fn creation(&self) -> Option<String> {
-        self.has_created.get().then(|| format!("the database {} {CREATED}", self.address()))
     }
 
     fn address(&self) -> String {
@@ -192,13 +176,11 @@ impl Migration<'_> {
     async fn migrate(&self, stack: Option<Stack<'_>>, time_left: TimeLeft) -> Result<Migrated, Error> {
         self.database.connectable().await?;
         let db = self.database.pool();
-        // Having to create the database suggests a misspelt name, so warn of it. The exception is a cluster that the stack has
-        // created itself, which begins without the database.
-        let (_, was_missing) = migrate::connect(db).await?;
-        if was_missing && !self.is_stacks_cluster {
-            warn!("the database {} {CREATED}", self.address());
-            self.has_created.set(true);
+        // A cluster that the stack has created begins without the database.
+        if self.is_stacks_cluster || self.plan.owns_database {
+            migrate::create_if_missing(db).await?;
         }
+        migrate::connect(db).await?;
         let admission = match stack {
             Some(stack) => Some(stack.admit(db, time_left).await?),
             None => None,
@@ -224,12 +206,7 @@ impl Migration<'_> {
             warnings.push(ABORTS.to_owned());
         }
         let version = migrate::applied(db).await?.last().map_or(0, |(version, _)| *version);
-        warnings.extend(self.creation());
-        let database = if self.has_created.get() {
-            format!("{} (it {CREATED})", self.address())
-        } else {
-            self.address()
-        };
+        let database = self.address();
         Ok(Migrated { applied, version, warnings, own, role_prefix: roles::prefix(db).await?, database })
     }
 }

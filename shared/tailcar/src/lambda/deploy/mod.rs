@@ -17,7 +17,6 @@ mod needs;
 mod ownership;
 mod remedy;
 
-use std::cell::Cell;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -50,6 +49,9 @@ pub struct Plan<'a> {
     /// Whether the program is a `Pipeline`, whose outbox is in the database of the user's service, and not a set of separate
     /// functions.
     pub is_pipeline: bool,
+    /// Whether the program is the only user of its database, which the migrator then creates if it is missing. Otherwise that is an
+    /// error, since a service may be enqueuing jobs in the database that was meant.
+    pub owns_database: bool,
     /// The migrations of the user's own tables, which run after Tailcar's.
     pub own: Option<&'a Migrator>,
     /// The queues and other resources that the code needs. A deploy compares them with those that the CloudFormation template
@@ -123,16 +125,7 @@ async fn start(plan: Plan<'_>) -> Result<(Migration<'_>, Duration), Failed> {
         functions::start_with_limits(|_| 1, |_| SessionLimits::IfDirect, read).await?;
     let function_login = FunctionLogin { settings, user, pooler, aws };
     Ok((
-        Migration {
-            database,
-            plan,
-            template,
-            logins,
-            function_login,
-            open_port,
-            is_stacks_cluster,
-            has_created: Cell::default(),
-        },
+        Migration { database, plan, template, logins, function_login, open_port, is_stacks_cluster },
         timeout,
     ))
 }

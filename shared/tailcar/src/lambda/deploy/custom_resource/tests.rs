@@ -21,7 +21,6 @@ async fn migration(url: String) -> Migration<'static> {
         function_login: FunctionLogin { settings, user: User::Owner, pooler: None, aws },
         open_port: None,
         is_stacks_cluster: false,
-        has_created: std::cell::Cell::default(),
     }
 }
 
@@ -110,29 +109,24 @@ async fn pipeline_needs_a_database_name_unless_its_stack_already_runs_without_on
 }
 
 #[testkit::test(OwnSchema)]
-async fn only_the_deploy_that_creates_the_database_says_so_even_if_it_then_fails(db: PgPool) {
+async fn missing_database_fails_the_deploy_unless_the_cluster_or_the_database_is_the_stacks_own(db: PgPool) {
     let name = format!("misspelt_{}", std::process::id());
     let url = sqlx::ConnectOptions::to_url_lossy(&(*db.connect_options()).clone().database(&name));
-    let broken = sqlx::migrate::Migrator::with_migrations(vec![sqlx::migrate::Migration::new(
-        1,
-        "broken".into(),
-        sqlx::migrate::MigrationType::Simple,
-        sqlx::SqlStr::from_static("select 1 / 0"),
-        false,
-    )]);
-    for own in [None, Some(&broken)] {
-        let plan = Plan { own, ..Plan::default() };
-        let migration = Migration { plan, ..migration(url.to_string()).await };
+    for (is_stacks_cluster, owns_database) in [(false, false), (true, false), (false, true)] {
+        let plan = Plan { owns_database, ..Plan::default() };
+        let migration = Migration { plan, is_stacks_cluster, ..migration(url.to_string()).await };
 
-        let first = response_to("Create", &migration, a_minute()).await;
-        let second = response_to("Update", &migration, a_minute()).await;
+        let response = response_to("Create", &migration, a_minute()).await;
 
         let drop = sqlx::AssertSqlSafe(format!("drop database {name} with (force)"));
-        sqlx::raw_sql(drop).execute(&db).await.unwrap();
-        let said =
-            first.pointer(if own.is_some() { "/Reason" } else { "/Data/Database" }).unwrap().to_string();
-        assert!(said.contains(&format!("{name} at ")) && said.contains("did not exist"), "{first}");
-        assert!(!second.to_string().contains("did not exist"), "{second}");
+        let was_created = sqlx::raw_sql(drop).execute(&db).await.is_ok();
+        assert_eq!(was_created, is_stacks_cluster || owns_database, "{response}");
+        assert_eq!(response["Status"], if was_created { "SUCCESS" } else { "FAILED" }, "{response}");
+        assert_eq!(
+            response.to_string().contains("does not exist: correct its name"),
+            !was_created,
+            "{response}"
+        );
     }
 }
 

@@ -44,7 +44,6 @@ fn by_secret(manager: &SecretsManager) -> Migration<'static> {
         function_login: login_of(User::Owner, manager),
         open_port: None,
         is_stacks_cluster: false,
-        has_created: Cell::default(),
     }
 }
 
@@ -204,17 +203,19 @@ async fn deploy_waits_until_its_new_rights_take_effect(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
-async fn missing_database_is_created_if_the_user_has_the_right(db: PgPool) {
+async fn own_database_is_created_if_the_user_has_the_right(db: PgPool) {
     let name = format!("missing-{}", std::process::id());
     execute(&db, format!("create role \"{name}\" login")).await;
 
     let manager = SecretsManager::with(&secret(&db, &name, &name));
-    let refused = by_secret(&manager).run(TimeLeft::lasting(ATTEMPT)).await.unwrap_err();
+    let as_owner =
+        || Migration { plan: Plan { owns_database: true, ..Plan::default() }, ..by_secret(&manager) };
+    let refused = as_owner().run(TimeLeft::lasting(ATTEMPT)).await.unwrap_err();
     let message = Chain(&refused).to_string();
     assert!(message.contains(&format!("the database \"{name}\" does not exist")), "{message}");
 
     execute(&db, format!("alter role \"{name}\" createdb createrole")).await;
-    let migration = by_secret(&manager);
+    let migration = as_owner();
     let created = migration.run(TimeLeft::lasting(ATTEMPT)).await;
     drop(migration);
     let found = sqlx::query("select from pg_database where datname = $1").bind(&name);
