@@ -21,7 +21,7 @@ def site(outbox, start, tmp_path):
 
 def request(site, method, path, headers):
     connection = HTTPConnection(re.search(r"(?m)^http://([^/]+)/pipeline$", site.log())[1])
-    connection.request(method, path, "action=pause&destination=work&why=test" if method == "POST" else None, headers)
+    connection.request(method, path, "action=pause&seconds=60&destination=work&why=test" if method == "POST" else None, headers)
     status = connection.getresponse().status
     connection.close()
     return status

@@ -233,7 +233,7 @@ class TestPooler:
     def test_host_that_is_killed_and_an_operators_commands_leave_nothing(self, host):
         with self.unchanged_sessions(), self.site.start("python", "manage.py", "tailcar", *host.split()):
             self.site.run_tasks("pooled")
-            for command in ("status", "jobs", "pause default --why=test", "resume default --why=test", "migrate"):
+            for command in ("status", "jobs", "pause default --minutes=5 --why=test", "resume default --why=test", "migrate"):
                 self.succeed("tailcar", "--database", *command.split())
 
     def test_consumer_in_lambda_leaves_no_idle_timeout_even_in_a_pooler_that_it_does_not_know_of(self):

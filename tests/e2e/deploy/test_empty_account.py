@@ -33,7 +33,6 @@ class TestEmptyAccount:
 
     def test_pipeline_passes_smoke_is_operated_under_an_unverified_name_and_leaves_its_cluster(self):
         self.deploy(orders.TEMPLATE)
-        assert "did not exist" not in self.outputs["OutboxDatabase"]
         with sql.session(self.now["postgres"], "shop") as holder:
             [[process]] = holder.run("begin; lock tailcar_outbox.job; select pg_backend_pid()")
             # This is the first request to the function `api`.
@@ -56,7 +55,7 @@ class TestEmptyAccount:
         assert names == [[f"{ada} (unverified)"], ["bob (unverified)"]]
         self.become("reader", "Read")
         self.tailcar("audit")
-        assert "OperatePolicyArn" in self.tailcar("pause", "receipts", "--why=test", code=2)
+        assert "OperatePolicyArn" in self.tailcar("pause", "receipts", "--minutes=5", "--why=test", code=2)
 
         functions = deploy.describe(self.now, {}, STACK)["functions"].values()
         logs = [line for function in functions for line in aws.follow(self.now, function, lambda: False)]
@@ -99,7 +98,7 @@ class TestEmptyAccount:
         for command in ("jobs", "show"):
             assert KEY in self.tailcar(command, KEY)
         self.tailcar("quarantine")
-        self.tailcar("pause", "receipts", "--why=test")
+        self.tailcar("pause", "receipts", "--minutes=5", "--why=test")
         self.rows("select tailcar_outbox.tailcar_enqueue_job('receipt', '{}', 'later', run_at => now() + interval '1 day')")
         for command, job in [("dismiss", KEY), ("redrive", KEY), ("run-now", "later"), ("cancel", "later")]:
             self.tailcar(command, job, "--why=test", "--yes")

@@ -114,7 +114,7 @@ def test_stack_says_why_a_job_waits_at_each_step_of_its_way(stack):
     stack.until("it has failed", lambda: stack.do("relay") and "has failed" in reason(stack, job_id))
     assert job_id[:12] in problems(stack)["failing"]
 
-    assert tailcar(stack, "pause", "receipts", "--why=the mail server is down").returncode == 0
+    assert tailcar(stack, "pause", "receipts", "--until-resumed", "--why=the mail server is down").returncode == 0
     stack.until("it waits for the pause", lambda: "receipts is paused" in reason(stack, job_id))
     assert list(problems(stack)) == ["paused"]
 

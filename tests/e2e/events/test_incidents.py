@@ -91,7 +91,7 @@ def test_events_of_a_removed_fifo_queue_arrive_in_order_although_the_older_ones_
     too_early = tailcar(shop, "redrive", "--destination=billing.fifo", "--dry-run")
     assert "No running pipeline declares billing.fifo" in too_early and "arrive out of order" in too_early
 
-    tailcar(shop, "pause", "billing.fifo", "--why=it was removed by mistake")
+    tailcar(shop, "pause", "billing.fifo", "--until-resumed", "--why=it was removed by mistake")
     shop.edit('["shipping.fifo"]', '["billing.fifo", "shipping.fifo"]')
     shop.deploy(BillingFifoQueueArn=billing.arn, ShippingFifoQueueArn=shipping.arn)
     run_schedules(shop)

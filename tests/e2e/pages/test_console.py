@@ -138,7 +138,7 @@ class Actions(ConsoleTest):
         site.open(next(word for word in alarm.split() if word.startswith("http")))
         self.expect_heading("1 problem")
         news.get_by_role("button", name="Pause…").click()
-        page.get_by_label("Resume automatically after").select_option("4 hours")
+        page.get_by_label("Pause for").select_option("4 hours")
         self.check("pause")
         self.confirm("Pause", "the feed is down")
         self.expect_heading("news is paused")

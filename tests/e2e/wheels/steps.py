@@ -55,7 +55,7 @@ class Steps:
         self.deploy_built(f"DatabaseSecretArn={secret}", *parameters)
 
     def deploy_built(self, *parameters):
-        parameters = ["Profile=manual", f"DatabaseName={self.project.database}", *parameters]
+        parameters = ["Profile=manual", "AlarmEmail=none", f"DatabaseName={self.project.database}", *parameters]
         self.project.run("sam", "deploy", "--no-confirm-changeset", "--parameter-overrides", *parameters)
         self.stack = self.now | deploy.describe(self.now, {}, STACK)
 
@@ -103,7 +103,7 @@ class Steps:
             self.invoke(function)
         smoke = ["tailcar", "smoke", f"--stack={STACK}"]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
-        project.run("tailcar", "pause", "accounts", f"--stack={STACK}", "--why=outage")
+        project.run("tailcar", "pause", "accounts", "--minutes=60", f"--stack={STACK}", "--why=outage")
         with subprocess.Popen(smoke, cwd=project.folder, env=project.environment, **pipes) as smoking:
             assert any("accounts is paused" in line for line in smoking.stderr)
             project.run("tailcar", "resume", "accounts", f"--stack={STACK}", "--why=over")

@@ -10,6 +10,7 @@ mod privileged;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use tailcar::JobId;
+use tailcar::repair::operator::lane::lasts_until_resumed;
 use tailcar::repair::operator::wire::{self, Entry, Outcome, Request, RequestFilter};
 
 use self::order::{Consent, Order};
@@ -39,13 +40,17 @@ pub enum Action {
     ///
     /// Requires the outbox owner's credentials, TAILCAR_DELETE_AND_COPY=enabled, or DeleteAndCopy in a stack's template.
     Copy(Copying),
-    /// Temporarily stop a destination from starting jobs. Running jobs are allowed to finish.
+    /// Stop a destination from starting jobs. Running jobs are allowed to finish.
+    #[command(group = ArgGroup::new("length").required(true))]
     Pause {
         #[command(flatten)]
         lane: Lane,
         /// How long until it resumes automatically, such as 90, 2h or 1d; at most 7 days.
-        #[arg(long, default_value_t = 60, value_parser = minutes)]
-        minutes: u32,
+        #[arg(long, group = "length", value_parser = minutes)]
+        minutes: Option<u32>,
+        /// Stay paused until `tailcar resume`.
+        #[arg(long, group = "length")]
+        until_resumed: bool,
     },
     /// Resume a paused destination.
     Resume(Lane),
@@ -61,9 +66,12 @@ impl Action {
             Self::RunNow(jobs) => jobs.order(wire::Action::RunNow, target).await?,
             Self::Delete(deletion) => return deletion.run(target, format).await,
             Self::Copy(copying) => return copying.run(target, format).await,
-            Self::Pause { lane, minutes } => {
-                let pause =
-                    Request { seconds: Some(u64::from(minutes) * 60), ..Request::new(wire::Action::Pause) };
+            Self::Pause { lane, minutes, until_resumed } => {
+                let pause = Request {
+                    seconds: minutes.map(|minutes| u64::from(minutes) * 60),
+                    until_resumed: until_resumed.then_some(true),
+                    ..Request::new(wire::Action::Pause)
+                };
                 return lane.change(pause, target, format).await;
             }
             Self::Resume(lane) => {
@@ -233,6 +241,9 @@ impl Lane {
         }
         format.print(&report, |report| match report.done() {
             [] => format!("{destination} was not paused"),
+            [Entry::Pause { until, .. }, ..] if until.parse().is_ok_and(lasts_until_resumed) => {
+                format!("{destination} is paused until you resume it")
+            }
             [Entry::Pause { until, .. }, ..] => {
                 format!("{destination} is paused until {}", table::cell("until", &until.as_str().into()))
             }

@@ -101,7 +101,10 @@ async fn jobs_are_found_and_steered_by_their_key_and_each_action_is_recorded(db:
         ("redrive a&b#1 --why wanted --rate 0 --yes", 2, "0.01 to 1000 jobs per second; omit it"),
         ("redrive a&b#1 --why wanted --yes", 0, "redriven"),
         ("show a&b#1", 0, "scheduled"),
-        ("pause male --why outage", 2, "no pipeline has run"),
+        ("pause male --until-resumed --why outage", 2, "no pipeline has run"),
+        ("pause mail --why outage", 2, "<--minutes <MINUTES>|--until-resumed>"),
+        ("pause mail --minutes 5 --until-resumed --why outage", 2, "cannot be used with"),
+        ("pause mail --until-resumed --why outage --table", 0, "mail is paused until you resume it"),
         ("pause mail --minutes 5 --why outage", 0, "until"),
         ("status", 1, "paused"),
         ("resume mail --why over", 0, "resumed"),
@@ -416,4 +419,19 @@ async fn start_of_an_id_names_its_job_in_either_case_as_in_a_search(db: PgPool) 
     for (length, code, words) in [(7, 2, "no job has"), (8, 0, "first"), (64, 0, "first")] {
         assert_says(tailcar(&url, &format!("show {}", &id[..length])), code, words);
     }
+}
+
+#[testkit::test(Empty)]
+async fn migrate_creates_no_database_for_a_misspelt_name(db: PgPool) {
+    let name = format!("postgers_{}", std::process::id());
+    let url = (*db.connect_options()).clone().database(&name).to_url_lossy().to_string();
+
+    assert_says(
+        tailcar(&url, "migrate"),
+        2,
+        "does not exist: correct its name, or create it with `createdb`",
+    );
+
+    let found = sqlx::query("select from pg_database where datname = $1").bind(name);
+    assert!(found.fetch_optional(&db).await.unwrap().is_none());
 }

@@ -3,7 +3,7 @@
 -- the copy. Repeating the second call enqueues no further copy. If `payload` is null, the copy gets the original's.
 --
 -- The copy keeps the original's destination, unless the original is dead or cancelled and no live host declares that destination
--- any more. It then goes to the destination that its type has now.
+-- any more. It then goes to the destination that its type has now. If the original's time has not come, the copy keeps that too.
 CREATE OR REPLACE FUNCTION tailcar_copy_job(
     id text,
     payload jsonb,
@@ -30,6 +30,7 @@ declare
     original job;
     version  jsonb;
     moved_to text;
+    run_at   timestamptz;
     rule     tailcar_limit;
     outcome  text;
     key      text;
@@ -65,6 +66,7 @@ begin
                                         union all
                                         select destination from tailcar_limit where held_until > now());
     select * into rule from tailcar_limit where destination = coalesce(moved_to, original.destination) and original.group_name <> '';
+    run_at := case when original.enqueued_at > clock_timestamp() then original.enqueued_at end;
     version := tailcar_job_version(original.created_at, original.redrive_generation);
     outcome := case
         when copy_id is not null then 'already_copied'
@@ -86,7 +88,7 @@ begin
         copy_id := tailcar_id_of_key(original.job_type, key);
         if tailcar_write_rows(
                copy_id, original.job_type, coalesce(moved_to, original.destination), coalesce(payload, original.payload),
-               original.max_attempts, original.max_age, key, null,
+               original.max_attempts, original.max_age, key, run_at,
                coalesce((select ordering_key
                            from outbox_event
                           where event_id = tailcar_event_id(original.job_type, original.job_id, original.redrive_generation)),
@@ -118,6 +120,7 @@ begin
         'copy_id', copy_id,
         'key', key,
         'moved_to', moved_to,
+        'run_at', to_char(run_at at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'),
         'state', tailcar_state(original.status, original.enqueued_at, original.dead_reason, original.dismissed_at),
         'awaits_operator', original.dead_reason <> 'STALE' and original.dismissed_at is null,
         'is_in_order', rule.in_order,

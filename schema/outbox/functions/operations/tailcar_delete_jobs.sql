@@ -1,6 +1,8 @@
 -- Deletes jobs in two steps. A call with job_ids only records a preview. A call with that preview's action_id in `preview` deletes
 -- those of its jobs that have not changed since, and triggers delete their events, failures and turns. `facts` names the ordered
 -- groups that the deletion unblocks. An id may also be that of an integration event, which counts as finished once it is sent.
+--
+-- A failure job has the payload of the job that died, so a preview adds those of each finished job, and their copies.
 CREATE OR REPLACE FUNCTION tailcar_delete_jobs(
     job_ids text[],
     preview bigint,
@@ -35,6 +37,12 @@ begin
           where job_id = any(job_ids collate "C") and tailcar_job_version(created_at, redrive_generation) = versions -> job_id
           order by job_id
             for update;
+    else
+        job_ids := job_ids || array(
+            select failure.job_id
+              from unnest(job_ids collate "C") as asked (id)
+              join job as failure on failure.job_key >= 'failure:' || id and failure.job_key < 'failure:' || id || ';'
+             where failure.death ->> 'job_id' = id and not exists (select from job where job_id = id and finished_at is null));
     end if;
 
     with judged as materialized (

@@ -22,7 +22,7 @@ use utoipa_axum::routes;
 
 use super::Problem;
 use super::jobs::JobList;
-use super::pages::action;
+use super::pages::{self, action};
 use crate::job::JobId;
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::privileged::Permission;
@@ -136,10 +136,12 @@ impl Fields {
         let action =
             Action::deserialize(json!(self.get("action"))).ok().filter(|action| *action != Action::Inspect);
         let action = action.ok_or_else(|| Problem::bad_request("the form does not specify an action"))?;
+        let until_resumed = self.get("seconds") == Some(pages::pause::UNTIL_RESUMED);
         let mut request = Request {
             why: self.text("why"),
             preview: self.number("preview")?,
-            seconds: self.number("seconds")?,
+            seconds: if until_resumed { None } else { self.number("seconds")? },
+            until_resumed: until_resumed.then_some(true),
             rate_per_second: self.number("rate_per_second")?,
             ..Request::new(action)
         };

@@ -62,13 +62,30 @@ async fn copy_has_the_corrected_payload_and_a_new_key_and_keeps_the_rest(db: PgP
 
     let kept = "(job_type, destination, group_name, max_attempts, max_age, artifact_key, artifact_offset, artifact_length)";
     let same = format!(
-        "job where job_id = '{copy}' and payload = '{payload}' and job_key = 'order:4711:copy-{}' and enqueued_at <= now()
+        "job where job_id = '{copy}' and payload = '{payload}' and job_key = 'order:4711:copy-{}' and enqueued_at > now() + '23 h'
                and job_id = tailcar_id_of_key(job_type, job_key) and {kept} = (select {} from job where job_id = '{id}')",
         preview["action_id"],
         kept.trim_matches(['(', ')']),
     );
     assert_eq!(count(&db, &same).await, 1);
     assert_eq!(count(&db, "operator_action as a where a::text ~ 'eve|order:|acme'").await, 0);
+}
+
+#[testkit::test(OwnSchema)]
+async fn copy_of_a_job_whose_time_has_not_come_waits_for_that_time(db: PgPool) {
+    for (key, group) in [("alone", None), ("grouped", Some("acme"))] {
+        let id = keyed(&db, key, group).await;
+        execute(&db, &format!("select tailcar_reschedule_job('{id}', '2100-01-02 03:04:05Z')")).await;
+
+        let preview = preview(&db, &id).await;
+        let copy = created(&report(&db, &confirmation(&preview)).await);
+
+        assert!(
+            preview["notes"].to_string().contains("the original's time, 2100-01-02 03:04:05 UTC"),
+            "{preview}"
+        );
+        assert_eq!(super::read(&db, &format!("/v1/pipeline/jobs/{copy}")).await["state"], "scheduled");
+    }
 }
 
 #[testkit::test(OwnSchema)]

@@ -173,3 +173,33 @@ async fn dead_copy_that_was_to_repeat_finished_work_is_redriven(db: PgPool) {
 
     assert_eq!(redriven(&report(&db, &by_filter()).await), [copy.as_str()]);
 }
+
+#[testkit::test(OwnSchema)]
+async fn filter_skips_a_used_only_attempt_and_an_outdated_job_unless_it_names_their_type_or_reason(
+    db: PgPool,
+) {
+    let mut ids = Vec::new();
+    for change in [
+        "job_type = 'payout', max_attempts = 1",
+        "job_type = 'code', max_age = '1 s', enqueued_at = now() - interval '1 min', dead_reason = 'EXPIRED'",
+        "job_type = 'code', max_age = '1 s', enqueued_at = now() - interval '1 min'",
+        "job_type = 'payout', max_attempts = 1, attempt_count = 0",
+        "job_type = 'code', max_age = '1 day'",
+    ] {
+        let id = dead(&db, "away").await;
+        execute(&db, &format!("update job set {change} where job_id = '{id}'")).await;
+        ids.push(id.to_string());
+    }
+    let preview = async |action, filter| report(&db, &json!({ "action": action, "filter": filter })).await;
+
+    let by_destination = preview("redrive", json!({ "destination": "news" })).await;
+
+    assert_eq!(redriven(&by_destination), ids[3..]);
+    let notes = by_destination["notes"].to_string();
+    assert!(notes.contains("payout are skipped (1), since their only attempt"), "{notes}");
+    assert!(notes.contains("code are skipped (2), since they are past their max_age"), "{notes}");
+    assert_eq!(redriven(&preview("redrive", json!({ "job_type": "payout" })).await), [&ids[0], &ids[3]]);
+    assert_eq!(redriven(&preview("redrive", json!({ "reason": "EXPIRED" })).await), [&ids[1]]);
+    assert_eq!(preview("redrive", json!({ "group": "other" })).await.get("notes"), None);
+    assert_eq!(preview("dismiss", json!({})).await["result"]["dismissed"].as_array().unwrap().len(), 5);
+}

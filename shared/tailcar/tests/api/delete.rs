@@ -3,12 +3,14 @@
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use sqlx::PgPool;
-use tailcar::JobId;
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{JobRef, claim_suspect};
 use tailcar::attempt::finish;
+use tailcar::database::Declarations;
+use tailcar::database::job_types::Declaration;
 use tailcar::job::JobStatus;
 use tailcar::repair::dead_letter::decide::{Decision, Mismatch, SPACING, decide};
+use tailcar::{JobId, JobType};
 use testkit::jobs::{LEASE, claimed, put_in_state, queued_job, redrive, state_of};
 
 use super::privileged::{admitted, confirmation, count, keyed, limit, report, send};
@@ -197,4 +199,35 @@ mod long {
         report(&db, &confirmation).await;
         assert_eq!(count(&db, "job").await, 0);
     }
+}
+
+#[testkit::test(OwnSchema)]
+async fn deletion_includes_the_failure_jobs_that_have_the_payload_and_names_one_that_is_unfinished(
+    db: PgPool,
+) {
+    let types = [
+        Declaration::new(&JobType::new("news"), vec![]).on_failure(Some("failed".to_owned())),
+        Declaration::new(&JobType::new("failed"), vec![]),
+    ];
+    Declarations::of_job_types(types.into()).apply_once(&db).await.unwrap();
+    let mut pairs = Vec::new();
+    for key in ["ada", "eve", "bob"] {
+        let id = keyed(&db, key, None).await;
+        put_in_state(&db, &id, JobStatus::Dead).await;
+        let failure = read(&db, &format!("/v1/pipeline/jobs/{id}")).await["failure_jobs"][0]["job_id"].take();
+        pairs.push((id, serde_json::from_value::<JobId>(failure).unwrap()));
+    }
+    let [(ada, of_ada), (eve, of_eve), (_, of_bob)] = &pairs[..] else { unreachable!() };
+    let copy = super::copy::copy(&db, of_ada).await;
+    for id in [of_ada, &copy, of_bob] {
+        execute(&db, &format!("select tailcar_cancel_job('{id}')")).await;
+    }
+    let found = async |name| {
+        read(&db, &format!("/v1/pipeline/jobs?contains=%22{name}%22")).await["jobs"].as_array().unwrap().len()
+    };
+
+    assert_eq!(preview(&db, &[eve]).await["result"], json!({ "deleted": [eve], "not_finished": [of_eve] }));
+    delete(&db, &[ada]).await;
+
+    assert_eq!([found("ada").await, found("bob").await], [0, 2]);
 }

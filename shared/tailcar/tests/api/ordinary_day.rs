@@ -121,7 +121,7 @@ async fn retrying_jobs_are_grouped_by_cause_and_a_pause_says_why(db: PgPool) {
     );
 
     for why in ["an earlier one", "the provider is down"] {
-        act(&db, &json!({ "action": "pause", "destination": "news", "why": why })).await;
+        act(&db, &json!({ "action": "pause", "destination": "news", "seconds": 3600, "why": why })).await;
     }
     assert!(
         problem().await["advice"]

@@ -75,7 +75,7 @@ async fn jobs_wait_out_a_pause_in_the_outbox_and_are_due_as_soon_as_it_ends(db: 
     tailcar::relay::lease::declare(&db, &[DESTINATION.to_owned()]).await.unwrap();
     let order =
         LaneOrder { destination: DESTINATION.into(), who: "on call".into(), why: "the outage".into() };
-    lane::pause(&db, &order, Duration::from_hours(24)).await.unwrap();
+    lane::pause(&db, &order, None).await.unwrap();
     let bounds = Bounds { events: 10, bytes: 10_000, body_bytes: 1_000 };
     let due = async || outbox::read_due(&db, DESTINATION, Cursor::START, bounds).await.unwrap().events.len();
 

@@ -26,7 +26,7 @@ async fn invocation_under_cargo_lambda_watch_can_only_preview(db: PgPool) {
     preview["dry_run"] = true.into();
     let refused = [
         cancel,
-        json!({ "action": "pause", "destination": "audit", "who": "eve", "why": "test" }),
+        json!({ "action": "pause", "destination": "audit", "seconds": 60, "who": "eve", "why": "test" }),
         json!({ "action": "inspect", "job_ids": [job] }),
         json!({ "action": "delete", "job_ids": [job], "who": "eve", "why": "test", "dry_run": true }),
         json!({ "requestContext": { "authorizer": { "iam": { "userArn": "eve" } } }, "dry_run": true }),

@@ -178,7 +178,7 @@ async fn paused_destination_admits_nothing_and_no_repair_sends_a_parked_job(db: 
     let outbox = Outbox::new(db, &[Limit::group_rate(1, 10 * HOUR)], &["a1", "a2"]).await;
     let order =
         LaneOrder { destination: SYNC.to_owned(), who: "on call".to_owned(), why: "outage".to_owned() };
-    lane::pause(&outbox.db, &order, 100 * HOUR).await.unwrap();
+    lane::pause(&outbox.db, &order, Some(100 * HOUR)).await.unwrap();
     outbox.admit().await;
     assert_eq!(outbox.text("select count(ready_at) from job").await, "2");
     lane::resume(&outbox.db, &order).await.unwrap();

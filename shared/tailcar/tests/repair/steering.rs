@@ -59,7 +59,10 @@ async fn cancel_takes_only_the_jobs_of_its_preview_and_names_those_that_finished
 async fn pause_holds_a_fifo_queue_too_and_each_request_is_recorded(db: PgPool) {
     let destination = "audit.fifo";
     let change = async |action| {
-        ask(&db, json!({ "action": action, "destination": destination })).await["result"].take()
+        let until_resumed = (action == "pause").then_some(true);
+        ask(&db, json!({ "action": action, "destination": destination, "until_resumed": until_resumed }))
+            .await["result"]
+            .take()
     };
     let bounds = Bounds { events: 10, bytes: 1_000, body_bytes: 1_000 };
     let sendable = async || read_ordered(&db, destination, "", bounds).await.unwrap().events.len();

@@ -83,7 +83,8 @@ async fn action_is_recorded_with_the_services_user_and_refused_from_another_site
             Request::post("/pipeline/actions").header("content-type", "application/x-www-form-urlencoded");
         let form = form.header("host", "shop.example").header(header, value);
         let answer =
-            send(&service, form.body("action=pause&destination=calls&why=test".into()).unwrap()).await;
+            send(&service, form.body("action=pause&seconds=60&destination=calls&why=test".into()).unwrap())
+                .await;
         assert!(answer.starts_with(status), "{value}: {answer}");
     }
     assert_eq!(text(&db, "select string_agg(who, ' ') from operator_action").await, "ada ada");
@@ -96,7 +97,7 @@ async fn read_only_router_offers_and_takes_no_action_and_leaves_the_services_own
     let service = logged_in(Router::new().nest("/admin", worker.router()).merge(worker.read_only_router()));
     let post = async |path| {
         let form = Request::post(path).header("content-type", "application/x-www-form-urlencoded");
-        send(&service, form.body("action=pause&destination=calls&why=test".into()).unwrap()).await
+        send(&service, form.body("action=pause&seconds=60&destination=calls&why=test".into()).unwrap()).await
     };
 
     assert_eq!(post("/pipeline/actions").await, "403 This console is read-only.");
@@ -151,7 +152,7 @@ async fn console_refuses_a_request_that_no_middleware_has_given_a_caller(db: PgP
         }
         let form =
             Request::post("/pipeline/actions").header("content-type", "application/x-www-form-urlencoded");
-        let pause = form.body("action=pause&destination=mail&why=test".into()).unwrap();
+        let pause = form.body("action=pause&seconds=60&destination=mail&why=test".into()).unwrap();
         assert!(send(&router, pause).await.starts_with("403 "));
 
         assert!(get(&router, "/pipeline/metrics").await.starts_with("200 "));
@@ -191,7 +192,8 @@ async fn requests_with_a_key(db: PgPool) {
         let form = form
             .header("authorization", format!("Basic {}", BASE64_STANDARD.encode(format!("ada:{password}"))));
         let response =
-            send(&router, form.body("action=pause&destination=calls&why=test".into()).unwrap()).await;
+            send(&router, form.body("action=pause&seconds=60&destination=calls&why=test".into()).unwrap())
+                .await;
         statuses.push(response[..3].to_owned());
     }
 
@@ -199,4 +201,35 @@ async fn requests_with_a_key(db: PgPool) {
     let marked =
         text(&db, "select count(*) from operator_action where who like 'database user % (shared key)'").await;
     assert_eq!(marked, statuses.iter().filter(|status| *status == "200").count().to_string());
+}
+
+#[testkit::test(OwnSchema)]
+async fn pause_needs_a_length_and_one_until_resumed_holds_a_worker_that_starts_later(db: PgPool) {
+    let pages = logged_in(tailcar::api::direct(db.clone()));
+    let submit = async |fields: &str| {
+        let post =
+            Request::post("/pipeline/actions").header("content-type", "application/x-www-form-urlencoded");
+        send(&pages, post.body(Body::from(format!("destination=calls&why=harmful&{fields}"))).unwrap()).await
+    };
+    tailcar::relay::lease::declare(&db, &["calls".to_owned()]).await.unwrap();
+    let refusal = submit("action=pause&seconds=").await;
+    assert!(
+        refusal.starts_with("400") && refusal.contains("requires either seconds or until_resumed"),
+        "{refusal}"
+    );
+
+    assert!(submit("action=pause&seconds=until_resumed").await.contains("until you resume it"));
+
+    add(&db, Call {}, 1).await;
+    add(&db, Once {}, 1).await;
+    let service = Service::quick();
+    let calls = service.pipeline();
+    let worker =
+        Running::spawn(Worker::new(pool(&db, 4), || calls().external(async |_: Job<Once>| anyhow::Ok(()))));
+    until_true(&db, &format!("{ALL_DONE} where job_type = 'once'")).await;
+    assert!(get(&pages, "/v1/pipeline").await.contains("calls is paused until it is resumed"));
+    assert_eq!(service.calls(), 0);
+    submit("action=resume").await;
+    until_true(&db, ALL_DONE).await;
+    worker.stop().await;
 }

@@ -3,6 +3,7 @@
 use chrono::{DateTime, Utc};
 use comfy_table::{ColumnConstraint, ContentArrangement, LineStyle, Table, TableStyle, Width};
 use serde_json::Value;
+use tailcar::repair::operator::lane::lasts_until_resumed;
 use terminal_size::{terminal_size, terminal_size_of};
 
 use crate::output::is_terminal_control;
@@ -26,6 +27,9 @@ pub fn cell(field: &str, value: &Value) -> String {
         Value::Null => String::new(),
         Value::String(id) if field == "job_id" => plain(id).chars().take(ID_SHOWN).collect(),
         Value::String(text) => match text.parse::<DateTime<Utc>>() {
+            Ok(time) if field == "destination_resumes_at" && lasts_until_resumed(time) => {
+                "when an operator resumes it".to_owned()
+            }
             Ok(time) if is_time => time.format("%F %TZ").to_string(),
             _ => plain(text),
         },

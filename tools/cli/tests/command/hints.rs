@@ -18,7 +18,7 @@ async fn pause_is_named_only_where_it_holds_a_job_back(db: PgPool) {
     let url = two_dead_mails(&db).await;
     let shows_pause = |key| on_a_terminal(&url, &format!("show {key}")).contains("destination resumes at");
 
-    assert_says(tailcar(&url, "pause mail --why outage"), 0, "mail");
+    assert_says(tailcar(&url, "pause mail --until-resumed --why outage"), 0, "mail");
     assert_says(
         tailcar(&url, "redrive ada --rate 3 --why back --yes"),
         0,
@@ -64,8 +64,16 @@ async fn type_behind_a_large_backlog_is_not_called_misspelt(db: PgPool) {
 async fn pause_of_a_job_type_names_its_destination(db: PgPool) {
     let url =
         url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('invoice', destination => 'mail')").await;
-    assert_says(tailcar(&url, "pause invoice --why outage"), 2, "its whole destination \"mail\"");
-    assert_says(tailcar(&url, "pause invoize --why outage"), 2, "`tailcar status` lists them");
+    assert_says(
+        tailcar(&url, "pause invoice --until-resumed --why outage"),
+        2,
+        "its whole destination \"mail\"",
+    );
+    assert_says(
+        tailcar(&url, "pause invoize --until-resumed --why outage"),
+        2,
+        "`tailcar status` lists them",
+    );
 }
 
 #[testkit::test(OwnSchema)]
@@ -83,7 +91,7 @@ async fn mistaken_argument_is_answered_with_the_flag_that_fits(db: PgPool) {
         ("run-now mail --why back --yes", 2, "--destination"),
         ("show ada@example.com", 2, "--contains"),
         ("dismiss ada --rate 3 --why gone --yes", 2, "--rate applies only to redrive"),
-        ("pause mail --why=", 2, "--why"),
+        ("pause mail --minutes 5 --why=", 2, "--why"),
         ("dismiss ada --why= --yes", 2, "--why"),
     ] {
         assert_says(tailcar(&url, command), code, words);
@@ -101,7 +109,7 @@ async fn search_by_text_says_what_it_passes_over_whether_or_not_it_finds_a_job(d
 
 #[test]
 fn missing_stack_or_module_is_asked_for() {
-    assert_says(tailcar("", "smoke"), 2, "specify yours with --stack");
+    assert_says(tailcar("", "smoke"), 2, "pass --stack NAME");
     assert_says(tailcar_in(&std::env::temp_dir(), "", "init --check"), 2, "`tailcar init shop.jobs`");
 }
 

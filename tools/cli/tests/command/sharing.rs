@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use super::*;
 
 const KEY: &str = "a key: with + & = % and 32 signs";
-const PAUSE: &str = "action=pause&destination=mail&why=test";
+const PAUSE: &str = "action=pause&seconds=60&destination=mail&why=test";
 const JOBS: &str = r#"insert into tailcar_outbox.lane (destination) values ('mail');
     select tailcar_outbox.tailcar_enqueue_in_group('acme', 'mail', key => key) from unnest('{waits, dead}'::text[]) as key;
     update tailcar_outbox.job
@@ -253,7 +253,7 @@ async fn read_only_console_offers_no_action_and_refuses_all_but_reads(db: PgPool
 #[testkit::test(OwnSchema)]
 async fn script_acts_with_json_unless_its_origin_is_another_site(db: PgPool) {
     let console = Console::start(&url_after(&db, JOBS).await, Some(KEY), "--port 0");
-    let pause = r#"{"action": "pause", "destination": "mail", "why": "test"}"#;
+    let pause = r#"{"action": "pause", "destination": "mail", "seconds": 60, "why": "test"}"#;
 
     for (origin, status) in [("evil.example", "403"), ("jobs.example", "200")] {
         let headers = format!(

@@ -10,6 +10,7 @@ use crate::api::format::{label, plural};
 use crate::api::jobs::JobList;
 use crate::api::page::address;
 use crate::api::{Problem, page, pipeline};
+use crate::repair::operator::lane::lasts_until_resumed;
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::wire::{Action, Entry, Outcome, Report};
 
@@ -23,7 +24,13 @@ pub fn of_destination(name: &str, report: &Report) -> Result<Markup, Problem> {
         [Entry::Pause { until, .. }, ..] => ("warn", format!("{name} is paused"), until.parse().ok()),
         _ => ("good", format!("{name} has been resumed"), None),
     };
-    let note = html! { @if let Some(until) = until { p { "It will resume automatically at " (absolute(until)) "." } } };
+    let note = html! {
+        @match until {
+            Some(until) if lasts_until_resumed(until) => p { "It stays paused until you resume it." },
+            Some(until) => p { "It will resume automatically at " (absolute(until)) "." },
+            None => {},
+        }
+    };
     Ok(page(&title, &result(tone, &title, &note)))
 }
 

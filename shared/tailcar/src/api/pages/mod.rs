@@ -16,7 +16,7 @@ mod job;
 mod jobs;
 mod overview;
 mod parts;
-mod pause;
+pub mod pause;
 mod period;
 mod quarantine;
 mod types;

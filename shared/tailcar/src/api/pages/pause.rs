@@ -7,6 +7,8 @@ use serde::Deserialize;
 use super::parts::confirmation;
 use crate::api::page;
 
+/// The value of the form's field `seconds` for a pause that does not end by itself.
+pub const UNTIL_RESUMED: &str = "until_resumed";
 const DURATIONS: [(u32, &str); 5] =
     [(900, "15 minutes"), (3_600, "1 hour"), (14_400, "4 hours"), (86_400, "1 day"), (604_800, "7 days")];
 
@@ -20,8 +22,12 @@ pub async fn pause(Query(Target { destination }): Query<Target>) -> Markup {
         p { "Running jobs finish, but no new ones start. Waiting jobs use no attempts, but can still reach their maximum age." }
         input type="hidden" name="destination" value=(destination);
         label.field {
-            "Resume automatically after"
-            select name="seconds" { @for (seconds, name) in DURATIONS { option value=(seconds) selected[seconds == 3_600] { (name) } } }
+            "Pause for"
+            select name="seconds" required {
+                option value="" { "Choose a length" }
+                @for (seconds, name) in DURATIONS { option value=(seconds) { (name) } }
+                option value=(UNTIL_RESUMED) { "Until resumed" }
+            }
         }
     };
     page("Pause", &html! { h1 { "Pause " (destination) "?" } (confirmation("pause", "Pause", &fields)) })

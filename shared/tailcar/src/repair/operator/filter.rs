@@ -48,6 +48,11 @@ impl Filter {
         })
     }
 
+    /// Whether the operator has said which kind of job or of death is meant. A cause includes the reason.
+    pub(super) fn names_type_or_reason(&self) -> bool {
+        self.job_type.is_some() || self.reason.is_some() || self.cause.is_some()
+    }
+
     /// Returns the ids of the matching DEAD jobs that still need an operator, longest dead first. That leaves out jobs that an
     /// operator has dismissed, and STALE jobs, whose input has been replaced.
     ///
@@ -75,7 +80,7 @@ impl Filter {
                and ($6::text is null or tailcar_outbox.tailcar_cause(destination, dead_reason, last_error) = $6)
                and ($8::bigint is null or finished_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $8))
                and ($10::text[] is null or job_id = any($10))
-               and job_id <> all($11)
+               and job_id not in (select unnest($11::text[]))
              order by finished_at, job_id
              limit $7
             "#,

@@ -2,10 +2,11 @@
 //! writes the audit log.
 //!
 //! An operator's pause is stored in the destination's row of the table `lane`, just like the pause that a handler can ask for. So
-//! it always has an end.
+//! it always has an end, which for a pause "until resumed" is in the year 9999.
 
 use std::time::Duration;
 
+use chrono::{DateTime, Datelike, Utc};
 use sqlx::PgExecutor;
 use sqlx::types::Json;
 
@@ -25,15 +26,25 @@ pub struct LaneOrder {
     pub why: String,
 }
 
-/// Keeps the destination's jobs from starting for `duration` from now, in place of any earlier pause. The outcome is `paused`, or
-/// `missing` if the destination is unknown: it has no row in the table `lane`, because no relay sends to it.
-pub async fn pause(db: impl PgExecutor<'_>, order: &LaneOrder, duration: Duration) -> Result<Report, Error> {
+/// Whether a pause with this `end` lasts until the destination is resumed.
+pub fn lasts_until_resumed(end: DateTime<Utc>) -> bool {
+    end.year() == 9999
+}
+
+/// Keeps the destination's jobs from starting for `duration` from now, or else until it is resumed, in place of any earlier pause.
+/// The outcome is `paused`, or `missing` if the destination is unknown: it has no row in the table `lane`, because no relay sends
+/// to it.
+pub async fn pause(
+    db: impl PgExecutor<'_>,
+    order: &LaneOrder,
+    duration: Option<Duration>,
+) -> Result<Report, Error> {
     let row = sqlx::query!(
         r#"
         -- lane::pause
         with paused as (
             update tailcar_outbox.lane
-               set pause_count = 1, paused_until = now() + make_interval(secs => $4), paused_by = $2
+               set pause_count = 1, paused_until = coalesce(now() + make_interval(secs => $4), '9999-06-01Z'), paused_by = $2
              where destination = $1
             returning destination, paused_until as until
         )
@@ -46,7 +57,7 @@ pub async fn pause(db: impl PgExecutor<'_>, order: &LaneOrder, duration: Duratio
         order.destination,
         order.who,
         order.why,
-        duration.as_secs_f64(),
+        duration.map(|duration| duration.as_secs_f64()),
     )
     .fetch_one(db)
     .fault_point("lane::pause")

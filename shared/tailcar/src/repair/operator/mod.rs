@@ -24,6 +24,7 @@ pub mod run_now;
 mod select;
 mod smoke;
 pub mod turn;
+mod unrepeatable;
 pub mod wire;
 
 use serde::Deserialize;
@@ -122,6 +123,9 @@ pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<Repo
 
 async fn notes_on_redrive(db: &PgPool, order: &Order, report: &Report) -> Result<Vec<String>, crate::Error> {
     let mut notes = copies::notes_on_redrive(db, order, report).await?;
+    if let Selection::Filter { filter, .. } = &order.selection {
+        notes.extend(unrepeatable::notes(db, filter).await?);
+    }
     if report.dry_run {
         notes.extend(hazards::notes(db, report).await?);
     }

@@ -14,8 +14,7 @@ use crate::job::{JobId, JobState};
 const INSPECTED_MAX: usize = 100;
 /// The most jobs that a filter selects if the request sets no limit.
 const LIMIT_DEFAULT: u32 = 100;
-const PAUSE_DEFAULT: Duration = Duration::from_hours(1);
-/// The longest pause. The limit makes sure that a forgotten pause ends by itself.
+/// The longest pause that ends by itself.
 const PAUSE_MAX: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Clone, Debug, PartialEq)]
@@ -34,8 +33,8 @@ pub enum OperatorRequest {
     Cancel { order: Order },
     /// Make jobs that wait for a later time due at once.
     RunNow { order: Order },
-    /// Keep the jobs of a destination from starting for `duration`.
-    Pause { order: LaneOrder, duration: Duration },
+    /// Keep the jobs of a destination from starting for `duration`, or else until it is resumed.
+    Pause { order: LaneOrder, duration: Option<Duration> },
     /// End a destination's pause.
     Resume { order: LaneOrder },
 }
@@ -85,10 +84,7 @@ impl OperatorRequest {
             Action::Dismiss => Self::Dismiss { order },
             Action::Cancel => Self::Cancel { order },
             Action::RunNow => Self::RunNow { order },
-            Action::Pause => Self::Pause {
-                order: lane,
-                duration: request.seconds.map_or(PAUSE_DEFAULT, Duration::from_secs),
-            },
+            Action::Pause => Self::Pause { order: lane, duration: request.seconds.map(Duration::from_secs) },
             Action::Resume => Self::Resume { order: lane },
         })
     }
@@ -130,8 +126,8 @@ fn rules_for_jobs(request: &Request) -> [Rule; 9] {
             "rate_per_second applies only to redrive and must be between 0.01 and 1000",
         ),
         (
-            request.destination.is_none() && request.seconds.is_none(),
-            "destination and seconds apply only to pause and resume; a filter has its own destination",
+            request.destination.is_none() && request.seconds.is_none() && request.until_resumed.is_none(),
+            "destination, seconds and until_resumed apply only to pause and resume; a filter has its own destination",
         ),
         (inspects || is_line(who.as_deref()), "who must be a single line of text"),
         (
@@ -141,7 +137,7 @@ fn rules_for_jobs(request: &Request) -> [Rule; 9] {
     ]
 }
 
-fn rules_for_destination(request: &Request) -> [Rule; 6] {
+fn rules_for_destination(request: &Request) -> [Rule; 7] {
     let Request {
         action,
         job_ids,
@@ -151,6 +147,7 @@ fn rules_for_destination(request: &Request) -> [Rule; 6] {
         rate_per_second,
         destination,
         seconds,
+        until_resumed,
         why,
         who,
         dry_run,
@@ -159,10 +156,17 @@ fn rules_for_destination(request: &Request) -> [Rule; 6] {
     [
         (
             !selects && rate_per_second.is_none() && dry_run.is_none(),
-            "pause and resume accept only destination, seconds, who and why",
+            "pause and resume accept only destination, seconds, until_resumed, who and why",
         ),
         (is_line(destination.as_deref()), "destination must be a single line of text"),
-        (*action == Action::Pause || seconds.is_none(), "seconds applies only to pause"),
+        (
+            *action == Action::Pause || seconds.is_none() && until_resumed.is_none(),
+            "seconds and until_resumed apply only to pause",
+        ),
+        (
+            *action != Action::Pause || seconds.is_some() != (*until_resumed == Some(true)),
+            "pause requires either seconds or until_resumed: true",
+        ),
         (
             seconds.is_none_or(|seconds| (1..=PAUSE_MAX.as_secs()).contains(&seconds)),
             "a pause must last between 1 and 604800 seconds (7 days)",
@@ -299,6 +303,9 @@ mod tests {
                 json!({ "action": "pause", "destination": "a", "who": "b", "why": "c", "seconds": 604_801 }),
                 "7 days",
             ),
+            (json!({ "action": "pause", "destination": "a" }), "requires either seconds or until_resumed"),
+            (json!({ "action": "pause", "seconds": 1, "until_resumed": true }), "requires either"),
+            (json!({ "action": "pause", "until_resumed": false }), "requires either"),
             (json!("redrive"), "the request must be a JSON object"),
             (
                 json!(["redrive", null, {}, null, false, null, "ada", "why"]),

@@ -7,9 +7,9 @@ use chrono::{DateTime, Utc};
 use serde_json::Value;
 use sqlx::{PgConnection, PgExecutor};
 
-use super::copies;
 use super::key_order::add_predecessors;
 use super::order::{Action, JOBS_MAX, Order, Selection};
+use super::{copies, unrepeatable};
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobId;
@@ -49,12 +49,12 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
         },
         Selection::Ids(ids) => (BTreeSet::from_iter(ids).into_iter().map(JobId::to_string).collect(), None),
         Selection::Filter { filter, limit } if action.is_about_dead_jobs() => {
-            let copied = if action == Action::Redrive {
-                copies::dead_with_duplicates(&mut *tx).await?
-            } else {
-                vec![]
-            };
-            (filter.dead_jobs(&mut *tx, None, &copied, *limit).await?, None)
+            let mut skipped = Vec::new();
+            if action == Action::Redrive {
+                skipped = copies::dead_with_duplicates(&mut *tx).await?;
+                skipped.extend(unrepeatable::jobs(&mut *tx, filter).await?.into_iter().map(|job| job.job_id));
+            }
+            (filter.dead_jobs(&mut *tx, None, &skipped, *limit).await?, None)
         }
         Selection::Filter { filter, limit } => {
             (filter.waiting_jobs(tx, action == Action::RunNow, *limit).await?, None)

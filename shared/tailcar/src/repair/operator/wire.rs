@@ -87,9 +87,12 @@ pub struct Request {
     pub rate_per_second: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
-    /// The length of a pause: by default an hour, at most 7 days.
+    /// The length of a pause, at most 7 days. A pause needs either this or `until_resumed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seconds: Option<u64>,
+    /// Whether a pause lasts until the destination is resumed. Its end is then reported as a time in the year 9999.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until_resumed: Option<bool>,
     /// The reason, for the audit log. A preview needs none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
@@ -119,6 +122,7 @@ impl Request {
             rate_per_second: None,
             destination: None,
             seconds: None,
+            until_resumed: None,
             why: None,
             who: None,
             dry_run: None,

@@ -291,7 +291,7 @@ impl World {
             }
             6 => self.outbox.execute(&format!("delete from job where job_id = '{id}'")).await,
             7 => self.outbox.execute(&format!("delete from outbox_event where job_id = '{id}'")).await,
-            8 => drop(lane::pause(db, &of_lane, WAIT).await.unwrap()),
+            8 => drop(lane::pause(db, &of_lane, Some(WAIT)).await.unwrap()),
             _ => drop(lane::resume(db, &of_lane).await.unwrap()),
         }
     }

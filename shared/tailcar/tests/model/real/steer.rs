@@ -39,7 +39,7 @@ impl Real {
     }
 
     pub(super) async fn pause_lane(&self, count: i64) -> Outcome {
-        lane::pause(&self.db, &lane_order(), hours(count)).await.unwrap();
+        lane::pause(&self.db, &lane_order(), Some(hours(count))).await.unwrap();
         Outcome::Nothing
     }
 

@@ -41,7 +41,7 @@ pub(super) fn of(report: &Report, facts: &Value, has_payload: bool) -> Vec<Strin
 
 fn of_deletion(is_preview: bool, facts: &Value) -> Vec<String> {
     let effect = "Deleting is permanent. It frees a job's key or an event's id, so the same work can be enqueued or published \
-                  again. Artifacts, logs and the audit log are kept, and so is any failure job, which has the same payload.";
+                  again. A job's failure jobs are included, since they have its payload. Artifacts, logs and the audit log are kept.";
     let verb = if is_preview { "unblocks" } else { "has unblocked" };
     let groups = facts["unblocked"].as_array().into_iter().flatten().filter_map(|pair| {
         let (destination, group) = (pair[0].as_str()?, pair[1].as_str()?);
@@ -62,8 +62,11 @@ fn of_copy(facts: &Value, has_payload: bool) -> Vec<String> {
         }
         None => "It runs in the same destination".to_owned(),
     };
+    let due = facts["run_at"]
+        .as_str()
+        .map_or("immediately".to_owned(), |time| format!("at the original's time, {time}"));
     let effect = format!(
-        "The copy is a new job with a new key and {payload} payload, and is due immediately. It keeps the type, group, attempts and \
+        "The copy is a new job with a new key and {payload} payload, and is due {due}. It keeps the type, group, attempts and \
          artifact. {destination}."
     );
     let is_in_order = facts["is_in_order"] == true;
