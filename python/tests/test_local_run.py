@@ -128,16 +128,16 @@ def test_pipeline_that_only_publishes_needs_no_handler(outbox, start, tmp_path):
     until(lambda: "it has happened" in (tmp_path / "log").read_text())
 
 
-def test_variable_in_the_refusal_takes_an_outbox_over_and_the_refusal_warns_that_events_are_not_sent(outbox, start, tmp_path):
+def test_variable_in_the_refusal_takes_an_outbox_over_and_leaves_its_events_unsent(outbox, start, tmp_path):
     outbox.db.execute("insert into tailcar_outbox.tailcar_runner (is_local) values (false)")
     tailcar.publish(outbox.db, "audit", "it has happened")
     assert start("tailcar", "run", "app:events").wait(60) == 2
-    [(name, value)] = re.findall(r"If this one is a copy, set (\w+)=(\w+); .* never sent", (tmp_path / "log").read_text())
+    [(name, value)] = re.findall(r"If this one is a copy, set (\w+)=(\w+)", (tmp_path / "log").read_text())
 
     start("tailcar", "run", "app:events", **{name: value})
 
-    until(lambda: outbox.value("select status from tailcar_outbox.outbox_event") == "PUBLISHED")
-    assert "it has happened" in (tmp_path / "log").read_text()
+    until(lambda: "it has happened" in (tmp_path / "log").read_text())
+    assert outbox.value("select status from tailcar_outbox.outbox_event") == "NEW"
 
 
 @pytest.mark.parametrize(

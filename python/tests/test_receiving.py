@@ -76,7 +76,7 @@ def test_worker_that_cannot_read_its_queue_says_so_and_goes_on_running_jobs(outb
     keys = {"AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test"}
     start("tailcar", "worker", "uploads", "--processes=1", "--receive-from=uploads=http://127.0.0.1:1/1/a", cwd=tmp_path, **keys)
 
-    until(lambda: outbox.value("select count(*) from tailcar_outbox.tailcar_start_failure"))
+    until(lambda: outbox.value("select count(error) from tailcar_outbox.tailcar_received_queue"))
 
     status = subprocess.check_output(["tailcar", "status"], env=os.environ | {"DATABASE_URL": outbox.url})
     assert "cannot_receive" in [problem["kind"] for problem in json.loads(status)["problems"]]

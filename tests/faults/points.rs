@@ -28,7 +28,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 40] = [
+const NOT_PASSED: [(&str, &str); 43] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -57,13 +57,16 @@ const NOT_PASSED: [(&str, &str); 40] = [
     ),
     ("explain::split::", "only reads, in a transaction that is struck just before and after it"),
     ("local::missed_news::", "only reads, and only in a watch list"),
+    ("local::unsent_events.", "only reads, and only in a local run"),
     ("select::previewed.", "only reads, and what it reads never changes"),
     ("select::dismissed.", "only reads"),
     ("hazards::", "only reads, for a preview"),
+    ("unrepeatable::jobs.", "only reads"),
     ("permission::is_owner.", "only reads"),
     ("unclaimed::sort.", "only reads, while nothing is claimed"),
     ("claim::standing.", "only reads, between a claim and the start of a handler"),
     ("start_failure::record.", "the last statement of a process that could not start"),
+    ("receive::record_", "one statement that touches no job, repeated after the next poll or failure"),
     ("sqs::queue_depth.", "the monitor only reads"),
     (
         "model::rows::",

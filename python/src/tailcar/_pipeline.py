@@ -143,7 +143,7 @@ class Pipeline(Generic[Db]):
 
     def every(self, schedule: str, job_type: JobType[P], payload: P, *, group: str | None = None) -> None:
         """Enqueues a job at each tick of a cron expression, such as `0 3 * * *` or `CRON_TZ=Europe/Berlin 0 3 * * MON-FRI`."""
-        self._schedule(schedule, job_type, payload, group, _place_of_caller())
+        self._schedule(schedule, job_type, payload, group, _place_of_caller(), sees_tick=True)
 
     def limit(
         self,
@@ -201,13 +201,16 @@ class Pipeline(Generic[Db]):
         """
         self._for_workers.add(str(destination))
 
-    def _schedule(self, schedule: str, job_type: JobType[P], payload: P, group: str | None, place: str) -> None:
+    def _schedule(
+        self, schedule: str, job_type: JobType[P], payload: P, group: str | None, place: str, *, sees_tick: bool = False
+    ) -> None:
         self._schedules.append(
             {
                 "schedule": schedule,
                 "job_type": job_type.name,
                 "payload": json.loads(job_type._codec.encode(payload)),
                 "group": None if group is None else group_name(group),
+                "sees_tick": sees_tick,
                 "place": place,
             }
         )

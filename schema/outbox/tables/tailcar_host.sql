@@ -23,7 +23,7 @@ CREATE TABLE tailcar_host (
     -- How the audit log names this host: a machine and a process, or a Lambda function. A host of 0.1.5 is named by its
     -- database user.
     name text,
-    -- How long this worker keeps finished jobs. It is null for any other host.
+    -- The retention that this worker states, or zero if it states none. It is null for any other host.
     retention interval,
     CONSTRAINT tailcar_host_pkey PRIMARY KEY (host_id)
 ) WITH (fillfactor=30);

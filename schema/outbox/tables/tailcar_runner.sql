@@ -9,9 +9,6 @@ CREATE TABLE tailcar_runner (
     -- worker's id, and it has the task until reconciles_until.
     reconciler uuid,
     reconciles_until timestamp with time zone,
-    -- How long the worker in the column reconciler keeps finished jobs. Other workers warn if their own setting
-    -- differs.
-    retention interval,
     -- The ids of the CloudFormation stacks that were deployed on this outbox. There are several only if they share it.
     -- Deleting a stack does not remove its id.
     stacks text[] NOT NULL DEFAULT '{}'::text[],

@@ -1,8 +1,7 @@
 -- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row says why a destination's consumer last failed to start. The next consumer that starts successfully deletes
--- the row. If destination has the form queue:NAME, the row instead has the last error in receiving messages from that
--- queue.
+-- the row.
 CREATE TABLE tailcar_start_failure (
     destination text COLLATE "C" NOT NULL,
     error text NOT NULL,

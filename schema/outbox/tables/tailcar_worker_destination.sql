@@ -5,6 +5,7 @@
 -- destination, and keeps finished jobs for at least the workers' retention.
 CREATE TABLE tailcar_worker_destination (
     destination text COLLATE "C" NOT NULL,
+    -- It is zero if no worker has stated one.
     retention interval NOT NULL,
     -- When a worker with at least this retention last declared the destination. It may be up to an hour behind, to save
     -- writes.

@@ -21,6 +21,7 @@ CHANGES = {
     *("job.keeps_workflow", "job.workflow_generation", "job.last_ending", "job_failure.has_ended", "tailcar_schedule.expressions"),
     *("tailcar_job_type.replaced", "tailcar_job_type.failure_digest", "tailcar_job_type.held_digest"),
     *("tailcar_limit.replaced", "tailcar_limit.held_digest"),
+    *("tailcar_runner.retention", "tailcar_retention"),
 }
 """The tables and columns that a migration changes or drops on purpose. The tests of that migration say how."""
 MEMBERSHIPS = f"""

@@ -4,8 +4,8 @@
 --
 -- The function records or renews the host's holds for the time `lasting`. It then deletes those of dead hosts, and
 -- applies the remaining ones with tailcar_apply_holds. A host that is shutting down passes an empty `declared`.
--- `worker_retention` is how long a worker keeps finished jobs, and is null for any other host. Each element of `declared`
--- may also have the host's name, as `host_name`.
+-- `worker_retention` is the retention that a worker states, zero if it states none, and null for any other host. Each
+-- element of `declared` may also have the host's name, as `host_name`.
 --
 -- Returns the destinations that a relay serves, how long ago a relay last ran, the job types whose periodic jobs this host is to
 -- enqueue, and the digests (hashes) of the limits that have changed.
@@ -78,17 +78,19 @@ begin
                               for update skip locked);
         changed_limits := tailcar_apply_holds(lasting / 3);
 
-        -- Each worker removes old jobs, so the shortest retention is in force. Beside a stack, only its janitor removes any.
-        perform tailcar_record_retention(retention, name)
-           from (select retention, name from tailcar_host where retention is not null order by retention, seen_at desc limit 1) as shortest
-          where relayed = '{}';
+        perform tailcar_apply_received_queues() where declared <> '[]';
+        -- Beside a stack, only its janitor removes old jobs.
+        perform tailcar_settle_retention(own.contact_since) where by_worker and relayed = '{}';
 
+        -- A shorter retention replaces a destination's longer one only if no worker has stated that for about an hour.
         delete from tailcar_worker_destination where destination = any(relayed);
         insert into tailcar_worker_destination (destination, retention, seen_at)
-        select destination, worker_retention, now()
+        select destination, coalesce(nullif(worker_retention, '0'), retention, '0'), now()
           from tailcar_hold
           left join tailcar_worker_destination as known using (destination)
-         where by_worker and host_id = host and (retention >= worker_retention and seen_at > now() - interval '1 hour') is not true
+         where by_worker and host_id = host
+           and (retention >= worker_retention
+                and seen_at > now() - case when retention = worker_retention then interval '10 min' else '1 hour' end) is not true
             on conflict (destination) do update set (retention, seen_at) = (excluded.retention, now());
     end if;
 

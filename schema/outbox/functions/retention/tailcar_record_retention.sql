@@ -9,12 +9,12 @@ declare
     before interval;
 begin
     -- The janitor keeps the row locked while it works, so the usual call only reads it.
-    if exists (select from tailcar_retention where retention = in_force) then
+    if exists (select from tailcar_retention where retention = in_force and shorter_since is null) then
         return;
     end if;
     insert into tailcar_retention default values on conflict do nothing;
     select retention into before from tailcar_retention for no key update;
-    update tailcar_retention set retention = in_force;
+    update tailcar_retention set (retention, shorter_since) = (in_force, null);
     insert into operator_action (action, who, why, selection, dry_run, result)
     select 'RETENTION', who,
            format('its settings have changed the retention from %s to %s days', date_part('epoch', before) / 86400,

@@ -7,11 +7,6 @@ use crate::database::bounded_pool::BoundedPool;
 use crate::fault::FaultPoint;
 use crate::job::values::error_text;
 
-/// Returns the name under which the error of a received queue is recorded. No destination has a colon in its name.
-pub(crate) fn of_queue(queue: &str) -> String {
-    format!("queue:{queue}")
-}
-
 /// Stores `error`, or removes the stored one if the start has succeeded.
 pub(crate) async fn store(db: &PgPool, destination: &str, error: Option<&str>) -> Result<(), Error> {
     let statement = async |db: &mut sqlx::PgConnection| match error {

@@ -52,7 +52,7 @@ impl Holds {
         Self::new(declarations, |_| true, lasting)
     }
 
-    /// For a worker that runs `destinations`, and keeps finished jobs for `retention`.
+    /// For a worker that runs `destinations`. Its `retention` is zero if it states none.
     pub fn of_worker(
         declarations: Declarations,
         destinations: &[&str],

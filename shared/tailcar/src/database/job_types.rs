@@ -25,6 +25,8 @@ pub struct Declaration {
     backoff_cap: String,
     schedules: Vec<String>,
     failure_job_type: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    received_queues: Vec<String>,
     digest: String,
 }
 
@@ -39,6 +41,7 @@ impl Declaration {
             backoff_cap: interval_text(job_type.backoff.cap),
             schedules,
             failure_job_type: None,
+            received_queues: Vec::new(),
             digest: String::new(),
         };
         declaration.digested()
@@ -48,6 +51,12 @@ impl Declaration {
     #[must_use]
     pub fn on_failure(self, failure_job_type: Option<String>) -> Self {
         Self { failure_job_type, ..self }.digested()
+    }
+
+    /// Sets the queues of other services whose messages become jobs of this type.
+    #[must_use]
+    pub fn receiving(self, received_queues: Vec<String>) -> Self {
+        Self { received_queues, ..self }.digested()
     }
 
     fn digested(self) -> Self {

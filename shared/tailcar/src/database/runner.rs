@@ -97,41 +97,22 @@ pub async fn since_relay(db: impl PgExecutor<'_>) -> Result<Option<Duration>, Er
     Ok(since.map(milliseconds))
 }
 
-/// Says whether the calling worker or another has the role of the *reconciler*, which looks for jobs whose messages were lost.
-/// Only one worker has that role at a time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reconciler {
-    This,
-    Another { retention: Option<Duration> },
-}
-
-/// Makes `worker` the one that looks for jobs whose messages were lost, for the duration `term`, unless another worker's term has
-/// not ended yet.
-///
-/// `retention` is how long `worker` keeps finished jobs. If another worker has the role, that worker's retention is returned, so
-/// that the caller can warn if the two differ.
-pub(crate) async fn volunteer(
-    db: impl PgExecutor<'_>,
-    worker: Uuid,
-    term: Duration,
-    retention: Duration,
-) -> Result<Reconciler, Error> {
-    let other = sqlx::query_scalar!(
+/// Makes `worker` the *reconciler*, which looks for jobs whose messages were lost, for the duration `term`, unless another worker's
+/// term has not ended yet. Returns whether `worker` has the role.
+pub(crate) async fn volunteer(db: impl PgExecutor<'_>, worker: Uuid, term: Duration) -> Result<bool, Error> {
+    let is_chosen = sqlx::query_scalar!(
         r#"
         -- runner::volunteer
         with chosen as (
             update tailcar_outbox.tailcar_runner
-               set reconciler = $1, reconciles_until = now() + $2, retention = $3
+               set reconciler = $1, reconciles_until = now() + $2
              where reconciler is null or reconciler = $1 or reconciles_until <= now()
             returning true
         )
-        select (extract(epoch from retention) * 1000)::bigint from tailcar_outbox.tailcar_runner where not exists (table chosen)
+        select exists (table chosen) or not exists (select from tailcar_outbox.tailcar_runner) as "is_chosen!"
         "#,
         worker,
         interval(term),
-        interval(retention),
     );
-    let other = other.fetch_optional(db).fault_point("runner::volunteer").await?;
-    Ok(other
-        .map_or(Reconciler::This, |retention| Reconciler::Another { retention: retention.map(milliseconds) }))
+    Ok(is_chosen.fetch_one(db).fault_point("runner::volunteer").await?)
 }

@@ -12,7 +12,6 @@ use sqlx::PgExecutor;
 use super::gauges::{COUNT_MAX, Unfinished};
 use super::survey::{Class, Survey};
 use crate::Error;
-use crate::consumer::start_failure;
 use crate::fault::FaultPoint;
 use crate::job::values::{interval, unsigned};
 
@@ -131,22 +130,26 @@ pub async fn starts(db: impl PgExecutor<'_>) -> Result<Vec<FailedStart>, Error> 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailingQueue {
     pub queue: String,
-    pub error: String,
+    /// This is `None` if nothing has failed, but no worker polls the queue.
+    pub error: Option<String>,
+    /// When a worker last polled the queue, or else when it was first declared.
+    pub polled_at: DateTime<Utc>,
 }
 
-/// Returns the queues of other services that cannot be received. A receiver records its error at each try, so one that is a minute
-/// old is over.
+/// Returns the queues of other services that are not being received: a receiver has failed in the last minute, has stored nothing
+/// since the database rejected a message, or no worker has polled for two minutes. One poll takes up to 20 s.
 pub async fn queues(db: impl PgExecutor<'_>) -> Result<Vec<FailingQueue>, Error> {
     let failing = sqlx::query_as!(
         FailingQueue,
         r#"
         -- pipeline::failing_queues
-        select substr(destination, length($1) + 1) as "queue!", error
-          from tailcar_outbox.tailcar_start_failure
-         where starts_with(destination, $1) and failed_at > now() - interval '1 minute'
-         order by destination
+        select queue, case when is_failing then error end as error, polled_at
+          from tailcar_outbox.tailcar_received_queue,
+               lateral (select has_unstored or failed_at > now() - interval '1 minute') as state (is_failing)
+         where is_failing
+            or poll_expected and polled_at < now() - interval '2 minutes'
+         order by queue
         "#,
-        start_failure::of_queue(""),
     );
     Ok(failing.fetch_all(db).fault_point("pipeline::failing_queues").await?)
 }

@@ -16,6 +16,7 @@ use sqlx::PgPool;
 
 use self::progress::Progress;
 use self::schedule::CATCH_UP;
+pub(crate) use self::schedule::OLDER_TICKS;
 pub use self::schedule::Schedule;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::holds::Assignment;
@@ -40,21 +41,23 @@ impl PeriodicJobs {
         schedule: Schedule,
         payload: impl Fn(DateTime<FixedOffset>) -> P + 'static,
     ) {
-        self.add_with(P::TYPE, schedule, move |tick, key| payload(tick).key(key));
+        self.add_with(P::TYPE, schedule, OLDER_TICKS, move |tick, key| payload(tick).key(key));
     }
 
     /// Adds a schedule whose jobs are built by `make`, which receives the time at which the schedule is due, and the
-    /// deduplication key that the job for that time must have.
+    /// deduplication key that the job for that time must have. After an outage, it catches up on the last hour and on `older_ticks`
+    /// before that.
     pub(crate) fn add_with(
         &mut self,
         job_type: JobType,
         schedule: Schedule,
+        older_ticks: usize,
         make: impl Fn(DateTime<FixedOffset>, &str) -> JobRequest + 'static,
     ) {
         let schedules = self.by_type.entry(job_type.name).or_default();
         let number = schedules.len() + 1;
         let make = Box::new(move |tick, key: &str| make(tick, key).run_at(tick));
-        schedules.push(Periodic { job_type, schedule, number, make });
+        schedules.push(Periodic { job_type, schedule, older_ticks, number, make });
     }
 
     pub fn job_types(&self) -> impl Iterator<Item = &'static str> {
@@ -117,6 +120,7 @@ impl PeriodicJobs {
 struct Periodic {
     job_type: JobType,
     schedule: Schedule,
+    older_ticks: usize,
     /// The position of this schedule among those of its job type, counted from 1. It goes into the jobs' deduplication keys, so
     /// that two schedules which are due at the same time get different jobs.
     number: usize,
@@ -134,7 +138,7 @@ impl Periodic {
         until: DateTime<Utc>,
     ) -> (Vec<DateTime<FixedOffset>>, Option<DateTime<Utc>>) {
         let start = progress.start_of(&self.schedule);
-        let ticks = self.schedule.ticks(start, progress.now, until);
+        let ticks = self.schedule.ticks(start, progress.now, until, self.older_ticks);
         // `Schedule::ticks` leaves ticks out only after an outage longer than `CATCH_UP`. The latest of those is the tick just
         // before the first that it returns.
         let first = ticks.first().filter(|_| start < progress.now - CATCH_UP);

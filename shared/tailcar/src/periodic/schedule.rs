@@ -9,6 +9,17 @@ use croner::parser::{CronParser, FixedTimeRule, Year};
 
 /// After an outage, each missed time at which a schedule was due still gets its own job if it is at most this long ago.
 pub(super) const CATCH_UP: TimeDelta = TimeDelta::hours(1);
+/// How many of the missed ticks before that get a job too, if the handler can tell one tick from another.
+pub(crate) const OLDER_TICKS: usize = 100;
+/// The fields of an expression, each with the number of its values.
+const FIELDS: [(&str, u32); 6] = [
+    ("second", 60),
+    ("minute", 60),
+    ("hour", 24),
+    ("day of the month", 31),
+    ("month", 12),
+    ("day of the week", 7),
+];
 
 #[derive(Clone, Debug)]
 pub struct Schedule {
@@ -30,6 +41,7 @@ impl FromStr for Schedule {
             .parse()
             .map_err(|_| format!("{zone:?} is not a valid time zone: use a name such as Europe/Berlin"))?;
         let fields: Vec<_> = words.collect();
+        check_steps(&fields)?;
         let cron = parse(&fields).map_err(|error| locate(&fields).unwrap_or(error))?;
         cron.find_next_occurrence(&Utc::now(), false).map_err(|_| "no date matches it")?;
         Ok(Self { cron, zone, text: format!("CRON_TZ={zone} {}", fields.join(" ")) })
@@ -57,13 +69,24 @@ impl Schedule {
 
     /// Returns the *ticks*, the times at which the schedule is due, that get a job, among those after `after` and up to `until`.
     ///
-    /// Of the ticks that are more than [`CATCH_UP`] before `now`, only the latest gets a job. So a long outage neither floods the
-    /// queue nor loses a monthly job.
-    pub fn ticks(&self, after: DateTime<Utc>, now: DateTime<Utc>, until: DateTime<Utc>) -> Vec<DateTime<Tz>> {
-        let start = after.max(now - CATCH_UP).trunc_subsecs(0).with_timezone(&self.zone);
-        let missed = (start > after).then(|| self.cron.find_previous_occurrence(&start, true).ok()).flatten();
-        let recent = self.cron.iter_after(start).take_while(|tick| *tick <= until);
-        missed.into_iter().filter(|tick| *tick > after).chain(recent).collect()
+    /// Of the ticks that are more than [`CATCH_UP`] before `now`, only the latest `older` get a job. So a long outage neither floods
+    /// the queue nor loses a monthly job.
+    pub(super) fn ticks(
+        &self,
+        after: DateTime<Utc>,
+        now: DateTime<Utc>,
+        until: DateTime<Utc>,
+        older: usize,
+    ) -> Vec<DateTime<Tz>> {
+        let mut start = after.max(now - CATCH_UP);
+        for _ in 0..older {
+            let Some(missed) = self.last_until(start).filter(|tick| *tick > after) else { break };
+            start = missed - TimeDelta::seconds(1);
+        }
+        self.cron
+            .iter_after(start.trunc_subsecs(0).with_timezone(&self.zone))
+            .take_while(|tick| *tick <= until)
+            .collect()
     }
 }
 
@@ -75,9 +98,26 @@ fn parse(fields: &[&str]) -> Result<Cron, String> {
     parser.parse(&fields.join(" ")).map_err(|error| error.to_string())
 }
 
+/// Rejects a step that is longer than its field. A step restarts when the field wraps around, so `*/90` minutes would mean hourly.
+fn check_steps(fields: &[&str]) -> Result<(), String> {
+    let Some(first) = FIELDS.len().checked_sub(fields.len()).filter(|first| *first <= 1) else {
+        return Ok(());
+    };
+    for (field, (name, values)) in fields.iter().zip(&FIELDS[first..]) {
+        let mut steps = field.split(',').filter_map(|part| part.split_once('/')?.1.parse::<u32>().ok());
+        if steps.any(|step| step > *values) {
+            return Err(format!(
+                "invalid {name} {field:?}: a step cannot exceed {values}, since it restarts when the field wraps around. Use a \
+                 larger field, or several schedules"
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Returns an error message that names the invalid field. The parser's own error does not name it, so each field is parsed alone.
 fn locate(fields: &[&str]) -> Option<String> {
-    let names = ["second", "minute", "hour", "day of the month", "month", "day of the week"];
+    let names = FIELDS.map(|(name, _)| name);
     if !(5..=6).contains(&fields.len()) {
         return Some(format!("expected five fields: {}", names[1..].join(", ")));
     }
@@ -101,7 +141,7 @@ mod tests {
             let step = if seed == 0 { 60_000 } else { random.i64(1..3_600_000) };
             let now = end.min(after + TimeDelta::milliseconds(step));
             ticks.extend(
-                schedule.ticks(after, now, now).iter().map(|tick| tick.format("%T%.f%:z").to_string()),
+                schedule.ticks(after, now, now, 1).iter().map(|tick| tick.format("%T%.f%:z").to_string()),
             );
             after = now;
         }
@@ -125,7 +165,7 @@ mod tests {
     fn long_outage_leaves_the_ticks_of_the_last_hour_and_one_for_all_before() {
         let [after, now] = ["2026-01-15T00:00:00Z", "2026-03-10T12:10:00Z"].map(|time| time.parse().unwrap());
         let ticks = |schedule| -> Vec<_> {
-            let ticks = Schedule::from_str(schedule).unwrap().ticks(after, now, now);
+            let ticks = Schedule::from_str(schedule).unwrap().ticks(after, now, now, 1);
             ticks.iter().map(|tick| tick.format("%m-%d %R").to_string()).collect()
         };
         assert_eq!(ticks("*/30 * * * *"), ["03-10 11:00", "03-10 11:30", "03-10 12:00"]);
@@ -134,11 +174,49 @@ mod tests {
     }
 
     #[test]
+    fn catching_up_finds_the_same_ticks_as_running_all_the_time_also_across_a_change_of_the_clocks() {
+        for start in ["2026-03-28T22:00:00Z", "2026-10-24T22:00:00Z"] {
+            let after: DateTime<Utc> = start.parse().unwrap();
+            let now = after + TimeDelta::days(1);
+            for text in ["CRON_TZ=Europe/Berlin 30 2,14 * * *", "CRON_TZ=Europe/Berlin */15 * * * *"] {
+                let ticks = Schedule::from_str(text).unwrap().ticks(after, now, now, OLDER_TICKS);
+                let ticks: Vec<_> = ticks.iter().map(|tick| tick.format("%T%.f%:z").to_string()).collect();
+                assert_eq!(ticks, day(text, start, 0), "{text} from {start}");
+            }
+        }
+    }
+
+    #[test]
+    fn steps_within_their_field_mean_what_they_do_in_cron() {
+        let new_year = "2026-12-31T23:59:59Z".parse().unwrap();
+        for (text, expected) in [
+            ("*/60 * * * *", ["01 00:00", "01 01:00", "01 02:00"]),
+            ("0 */24 * * *", ["01 00:00", "02 00:00", "03 00:00"]),
+            ("0 0 */1 * *", ["01 00:00", "02 00:00", "03 00:00"]),
+            ("1-9/2 * * * *", ["01 00:01", "01 00:03", "01 00:05"]),
+            ("0 15 2-30/2 * *", ["02 15:00", "04 15:00", "06 15:00"]),
+        ] {
+            let schedule = Schedule::from_str(text).unwrap();
+            let ticks = std::iter::successors(Some(new_year), |time| schedule.next_after(*time)).skip(1);
+            assert_eq!(
+                ticks.take(3).map(|tick| tick.format("%d %R").to_string()).collect::<Vec<_>>(),
+                expected,
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
     fn bad_schedule_is_refused_with_the_part_that_is_wrong() {
         for (text, expected) in [
             ("0 25 * * *", "invalid hour \"25\""),
             ("61 0 3 * * *", "invalid second \"61\""),
             ("*/0 * * * *", "invalid minute"),
+            ("*/90 * * * *", "invalid minute \"*/90\": a step cannot exceed 60"),
+            ("*/120 * * * * *", "invalid second"),
+            ("0 1,*/36 * * *", "cannot exceed 24"),
+            ("0 23-6 * * *", "invalid hour"),
+            ("0 0/2 * * *", "invalid hour"),
             ("0 3 * * Mönday", "invalid day of the week"),
             ("0 3 * *", "five fields"),
             ("", "five fields"),

@@ -38,7 +38,7 @@ use crate::handler::hook::MakeHook;
 use crate::handler::{ExternalClosure, Start, TransactionClosure};
 use crate::job::job_type::destinations;
 use crate::job::limit::{Limits, check_group};
-use crate::periodic::{PeriodicJobs, Schedule};
+use crate::periodic::{OLDER_TICKS, PeriodicJobs, Schedule};
 use crate::process::Failed;
 use crate::receive::Subscription;
 use crate::{Handler, Hook, Job, JobType, Limit, Payload};
@@ -180,7 +180,7 @@ impl Pipeline {
     /// field at the front gives the second. If a change to or from daylight saving time skips a time of day, its job is due just
     /// after the change. If the change repeats a time of day, that time gets only one job.
     ///
-    /// After an outage, every missed tick of the last hour gets a job, and of the earlier ticks only the latest does. A tick that
+    /// After an outage, every missed tick of the last hour gets a job, and so do the latest 100 before that. A tick that
     /// is older than its job type's `max_age` gets none. A schedule that you add, change or restore does not catch up, and begins
     /// with its next tick.
     ///
@@ -214,7 +214,9 @@ impl Pipeline {
         }
         if let Some(schedule) = self.parsed(schedule, Location::caller()) {
             let group = group.to_owned();
-            self.periodic.add_with(P::TYPE, schedule, move |_, key| payload.clone().key(key).group(&group));
+            self.periodic.add_with(P::TYPE, schedule, OLDER_TICKS, move |_, key| {
+                payload.clone().key(key).group(&group)
+            });
         }
         self
     }
@@ -442,7 +444,9 @@ impl Pipeline {
 
     pub(crate) fn declarations(&self) -> Declarations {
         let of_type = |job_type: &JobType| {
+            let subscriptions = self.subscriptions.iter().filter(|each| each.job_type.name == job_type.name);
             job_types::Declaration::new(job_type, self.periodic.schedules_of(job_type.name))
+                .receiving(subscriptions.map(|each| each.queue.clone()).collect())
                 .on_failure(self.failure_jobs.of(job_type.name).map(str::to_owned))
         };
         let of_destination = |name: &str| {

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use sqlx::PgPool;
 
+use super::health::{self, Step};
 use super::{SqsMessage, Subscription, Unstored};
-use crate::consumer::start_failure;
 use crate::lambda::functions;
 use crate::lambda::sqs::{self, received_queues};
 use crate::process::Failed;
@@ -78,7 +78,7 @@ async fn store(
     tracing::error!(queue, messages = positions.len(), error = why, "leaving the messages in their queue");
     if Unstored::can_record(&error) {
         // The error is in the log already, so a failure to record it for the console is ignored.
-        let _ = start_failure::record(db, &start_failure::of_queue(queue), &why).await;
+        let _ = health::record_failure(db, queue, Step::Store, &why).await;
     }
     if positions.len() == messages.len() {
         return Err(format!("failed to store any messages from {queue}: {why}").into());

@@ -4,11 +4,13 @@
 //! that arrives again makes no second job. None of the user's code runs here: the handler parses the body later, as a job.
 //!
 //! `envelope` finds a message's content and identity, and `store` writes a batch. The batches come from `function` in Lambda, and
-//! from `poller` in a worker. `message` is what the handler gets.
+//! from `poller` in a worker. `message` is what the handler gets, and `health` records polls and failures.
 
 mod envelope;
 #[cfg(feature = "pipeline")]
 pub(crate) mod function;
+#[cfg(feature = "lambda")]
+mod health;
 mod message;
 #[cfg(feature = "lambda")]
 pub(crate) mod poller;

@@ -4,7 +4,7 @@
 //! FIFO groups until then.
 
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use aws_sdk_sqs::types::MessageSystemAttributeName::{AwsTraceHeader, MessageGroupId, SentTimestamp};
 use aws_sdk_sqs::types::{Message, MessageAttributeValue};
@@ -12,8 +12,8 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use tokio::time::sleep;
 use tracing::warn;
 
+use super::health::{self, Step};
 use super::{SqsMessage, Subscription, Unstored};
-use crate::consumer::start_failure;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::runner::stacks;
 use crate::lambda::sqs::received_queues::own_queues;
@@ -22,6 +22,8 @@ use crate::process::Failed;
 use crate::process::telemetry::Chain;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// The shortest time between two polls that are recorded in the database.
+const RECORD_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct Poller {
     pub subscription: Subscription,
@@ -37,22 +39,28 @@ impl Poller {
     /// `on_success` is called whenever a poll has returned and all its messages are stored, even if there were none.
     pub async fn run(self, on_success: impl Fn()) -> Infallible {
         while let Err(error) = self.refuse_stacks_own_queue().await {
-            self.report_and_pause(error).await;
+            self.report_and_pause(Step::Poll, error).await;
         }
+        let mut recorded_at: Option<Instant> = None;
         loop {
-            match Box::pin(self.take_batch()).await {
-                Ok(()) => on_success(),
-                Err(error) => self.report_and_pause(error).await,
+            if let Err((step, error)) = Box::pin(self.take_batch()).await {
+                self.report_and_pause(step, error).await;
+                continue;
+            }
+            on_success();
+            if recorded_at.is_none_or(|at| at.elapsed() >= RECORD_INTERVAL) {
+                // If this fails, so does the worker's other upkeep, which logs why.
+                let _ = self.db.run(async |db| health::record_poll(db, &self.subscription.queue).await).await;
+                recorded_at = Some(Instant::now());
             }
         }
     }
 
-    async fn report_and_pause(&self, error: Failed) {
+    async fn report_and_pause(&self, step: Step, error: Failed) {
         let (queue, error) = (&self.subscription.queue, Chain(&*error).to_string());
         warn!(queue, error, "failed to receive from the queue");
-        let name = start_failure::of_queue(queue);
         // The error is in the log already, so a failure to record it for the console is ignored.
-        let _ = self.db.run(async |db| start_failure::record(db, &name, &error).await).await;
+        let _ = self.db.run(async |db| health::record_failure(db, queue, step, &error).await).await;
         sleep(RETRY_PAUSE).await;
     }
 
@@ -69,10 +77,13 @@ impl Poller {
         Ok(())
     }
 
-    async fn take_batch(&self) -> Result<(), Failed> {
+    async fn poll(&self) -> Result<(Vec<String>, Vec<SqsMessage>), Failed> {
         let polled = self.queue.receive_whole(self.hidden_for).await?.into_iter().map(read);
-        let (receipts, messages): (Vec<_>, Vec<_>) =
-            polled.collect::<Option<_>>().ok_or("SQS returned an incomplete message")?;
+        Ok(polled.collect::<Option<_>>().ok_or("SQS returned an incomplete message")?)
+    }
+
+    async fn take_batch(&self) -> Result<(), (Step, Failed)> {
+        let (receipts, messages) = self.poll().await.map_err(|error| (Step::Poll, error))?;
         if messages.is_empty() {
             return Ok(());
         }
@@ -81,9 +92,9 @@ impl Poller {
         let stored: Vec<_> =
             (0..receipts.len()).filter(|at| is_stored(*at)).map(|at| &receipts[at]).collect();
         if !stored.is_empty() {
-            self.queue.delete(&stored).await?;
+            self.queue.delete(&stored).await.map_err(|error| (Step::Poll, error))?;
         }
-        unstored.map_or(Ok(()), |unstored| Err(unstored.error.into()))
+        unstored.map_or(Ok(()), |unstored| Err((Step::Store, unstored.error.into())))
     }
 
     /// Keeps the batch for as long as the database is unavailable. Polling on would use up the deliveries that the queue's redrive
@@ -92,7 +103,7 @@ impl Poller {
         loop {
             match self.subscription.store_on(&self.db, messages).await {
                 Err(Unstored { error, .. }) if error.is_transient() && Unstored::can_record(&error) => {
-                    self.report_and_pause(error.into()).await;
+                    self.report_and_pause(Step::Store, error.into()).await;
                 }
                 Err(Unstored { error, .. }) if error.is_transient() => {
                     warn!(queue = self.subscription.queue, error = %Chain(&error), "messages are waiting for the database");

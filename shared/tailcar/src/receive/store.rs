@@ -99,11 +99,15 @@ impl Subscription {
         let store = sqlx::query_scalar!(
             r#"
             -- receive::store
+            with recovered as (
+                update tailcar_outbox.tailcar_received_queue set has_unstored = false where queue = $4 and has_unstored
+            )
             select tailcar_outbox.tailcar_store_messages($1, $2, $3::text::json) as "created!"
             "#,
             &rows.job_ids,
             &rows.jobs,
             Value::from(rows.copies).to_string(),
+            self.queue,
         );
         let created = db.run(async |db| Ok(store.fetch_one(db).fault_point("receive::store").await?)).await?;
         tracing::debug!(

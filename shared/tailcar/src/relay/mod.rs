@@ -219,6 +219,7 @@ impl<S: Sender> Relay<S> {
 
     /// Makes the events of unknown destinations DEAD, because no relay will ever send them. Returns how many have died.
     async fn bury_unroutable(&self, configured: &[String]) -> Result<u64, crate::Error> {
+        let configured = &[configured, &self.settings.left_waiting].concat();
         admission::admit_unroutable(self.db.db(), configured).await?;
         let unroutable =
             burial::find_unroutable(self.db.db(), configured, self.settings.unknown_grace, UNROUTABLE_MAX)

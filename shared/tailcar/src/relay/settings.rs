@@ -25,6 +25,8 @@ pub struct Settings {
     /// How long an event of an unknown destination waits for a relay that knows the destination, before it becomes DEAD. This
     /// must be longer than a deploy.
     pub unknown_grace: Duration,
+    /// Destinations that the relay does not drain, and whose events it leaves waiting however old they are.
+    pub left_waiting: Vec<String>,
 }
 
 impl Settings {
@@ -38,6 +40,7 @@ impl Settings {
             send_timeout: Duration::from_secs(4),
             lease: Duration::from_secs(10),
             unknown_grace: Duration::from_mins(10),
+            left_waiting: Vec::new(),
         }
     }
 

@@ -64,7 +64,29 @@ pub async fn run(db: &PgPool, retention: &Retention, time: TimeLeft) -> Result<J
     run_on(&BoundedPool::whole(db), &Retention { age, ..*retention }, time).await
 }
 
-/// Writes `age` into the audit log if the retention was different before. For workers, `tailcar_renew_holds` does that.
+/// Like [`run`], for a worker or a local run. These keep rows for the stored retention, which `tailcar_settle_retention` decides.
+#[cfg(feature = "worker")]
+pub(crate) async fn run_with_stored_retention(
+    db: &BoundedPool,
+    time: TimeLeft,
+) -> Result<JanitorReport, Error> {
+    let default = Retention::default();
+    let age = db.run(async |db| stored_retention(db).await).await?.unwrap_or(default.age);
+    run_on(db, &Retention { age, ..default }, time).await
+}
+
+#[cfg(feature = "worker")]
+async fn stored_retention(db: impl PgExecutor<'_>) -> Result<Option<Duration>, Error> {
+    let stored = sqlx::query_scalar!(
+        r#"
+        -- janitor::stored_retention
+        select (extract(epoch from max(retention)) * 1000)::bigint from tailcar_outbox.tailcar_retention
+        "#
+    );
+    Ok(stored.fetch_one(db).fault_point("janitor::stored_retention").await?.map(milliseconds))
+}
+
+/// Stores `age`, and writes it into the audit log if the retention was different before.
 async fn record_retention(db: impl PgExecutor<'_>, age: Duration) -> Result<(), Error> {
     let record = sqlx::query!(
         r#"
@@ -96,11 +118,7 @@ async fn workers_retention(db: impl PgExecutor<'_>) -> Result<Duration, Error> {
         .unwrap_or_default())
 }
 
-pub(crate) async fn run_on(
-    db: &BoundedPool,
-    retention: &Retention,
-    time: TimeLeft,
-) -> Result<JanitorReport, Error> {
+async fn run_on(db: &BoundedPool, retention: &Retention, time: TimeLeft) -> Result<JanitorReport, Error> {
     let Retention { age, batch, batch_time } = *retention;
     let mut report = JanitorReport::default();
     loop {

@@ -204,10 +204,13 @@ impl Worker {
         self
     }
 
-    /// How long finished jobs are kept. While a job is kept, enqueuing another with the same type and key does nothing. By
-    /// default 35 days; at least one day.
+    /// How long finished jobs are kept. While a job is kept, enqueuing another with the same type and key does nothing. At
+    /// least one day.
+    ///
+    /// The outbox stores the retention, at first 35 days, and a worker that states none leaves it as it is. If running workers
+    /// state different ones, the longest applies. A shorter one applies only after an hour.
     pub fn retention(mut self, retention: Duration) -> Self {
-        self.options.retention = retention;
+        self.options.retention = Some(retention);
         self
     }
 

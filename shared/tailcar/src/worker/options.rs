@@ -6,7 +6,6 @@ use std::time::Duration;
 use crate::Pipeline;
 use crate::job::job_type::destinations;
 use crate::process::settings::environment;
-use crate::repair::janitor::Retention;
 
 const CONCURRENCY: usize = 10;
 pub(super) const CONCURRENCY_MAX: usize = 10_000;
@@ -32,7 +31,7 @@ pub(super) struct Options {
     /// How long handlers that run in child processes get to stop, once the `grace` time of a shutdown is over.
     pub stop_time: Duration,
     pub lease: Duration,
-    pub retention: Duration,
+    pub retention: Option<Duration>,
 }
 
 impl Default for Options {
@@ -50,7 +49,7 @@ impl Default for Options {
             grace: Duration::from_secs(20),
             stop_time: Duration::ZERO,
             lease: Duration::from_secs(30),
-            retention: Retention::default().age,
+            retention: None,
         }
     }
 }
@@ -107,7 +106,7 @@ impl Options {
         if !(Duration::from_secs(1)..=Duration::from_hours(1)).contains(&self.lease) {
             mistakes.push("the lease must be between one second and one hour".to_owned());
         }
-        if self.retention < Duration::from_hours(24) {
+        if self.retention.is_some_and(|retention| retention < Duration::from_hours(24)) {
             mistakes.push("the retention must be at least one day".to_owned());
         }
         if self.is_beside_stack() {

@@ -5,7 +5,6 @@
 //! The thread uses the service's runtime, so that the clients and connections which it opens outlive it.
 
 use std::cell::{Cell, OnceCell};
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex};
@@ -18,7 +17,7 @@ use sqlx::types::Uuid;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
-use tracing::{info, warn};
+use tracing::info;
 
 use super::options::Options;
 use super::sending;
@@ -28,12 +27,10 @@ use super::upkeep::{HOLD_TICKS, STEP, Upkeep, step};
 use crate::Pipeline;
 use crate::database::holds::{Assignment, Holds};
 use crate::database::pool::Pools;
-use crate::database::runner::{self, Reconciler};
+use crate::database::runner;
 use crate::database::throttle::Throttle;
-use crate::job::values::interval;
 use crate::process::Failed;
 use crate::process::telemetry::panic_message;
-use crate::repair::janitor::Retention;
 use crate::repair::reconciler::Pace;
 
 const TICK: Duration = Duration::from_secs(3);
@@ -43,8 +40,6 @@ const STACK_GONE: Duration = Duration::from_hours(24);
 /// The size of the supervisor thread's call stack. It equals that of a main thread, so that code which builds the user's handlers
 /// does not overflow here if it works in `main`.
 const THREAD_STACK_BYTES: usize = 8 << 20;
-const OTHER_RETENTION: &str = "another worker has a different retention, and the shortest applies. Unless a deploy is in progress, \
-                               set the same retention on all workers";
 
 /// The handle of the thread that owns the pipeline. Dropping the handle stops the thread, but does not wait for it to end.
 pub(super) struct Supervisor {
@@ -109,7 +104,8 @@ async fn start_and_maintain(
         let mut pipeline = pipeline();
         let names = options.destinations(&pipeline);
         let declarations = pipeline.declarations().with_event_queues(&sending::queues(&pipeline, options));
-        let holds = Holds::of_worker(declarations, &names, HOLD_TICKS * TICK, options.retention);
+        let retention = options.retention.unwrap_or_default();
+        let holds = Holds::of_worker(declarations, &names, HOLD_TICKS * TICK, retention);
         let (started, background) = start(&mut pipeline, &pools, options, status).await?;
         let upkeep =
             Upkeep { db: started.upkeep_pool.clone(), periodic: pipeline.periodic, holds, tick: TICK };
@@ -190,7 +186,6 @@ async fn hold(
 async fn maintain(upkeep: &Upkeep, options: &Options, mut changes: watch::Receiver<Stack>) -> Infallible {
     let id = Uuid::from_u128(fastrand::u128(..));
     let is_reconciler = Cell::new(false);
-    let retention = Retention { age: options.retention, ..Retention::default() };
     loop {
         let stack = *changes.borrow_and_update();
         let runs = stack != Stack::Running;
@@ -199,7 +194,7 @@ async fn maintain(upkeep: &Upkeep, options: &Options, mut changes: watch::Receiv
             never = reconcile(upkeep, options, id, &is_reconciler), if runs => match never {},
             never = upkeep.expire(options.lease.min(STEP), || is_reconciler.get()), if runs => match never {},
             never = upkeep.record_throughput(|| is_reconciler.get()), if runs => match never {},
-            never = upkeep.clean_up(retention), if stack == Stack::None => match never {},
+            never = upkeep.clean_up(), if stack == Stack::None => match never {},
         }
     }
 }
@@ -212,30 +207,18 @@ async fn maintain(upkeep: &Upkeep, options: &Options, mut changes: watch::Receiv
 async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid, is_reconciler: &Cell<bool>) -> Infallible {
     let pace = Pace { safe_delay: options.lease, longest_delay: options.lease, ..Pace::default() };
     let (pause, position, mut throttle) = (options.lease.min(STEP), Mutex::default(), Throttle::default());
-    // This worker's retention is compared below with another worker's, which is read from the database. It is rounded as the
-    // database would store it, so that equal settings compare equal.
-    let own_s = interval(options.retention).microseconds.unsigned_abs() / 1_000_000;
-    let mut known = BTreeSet::from([own_s]);
     loop {
-        let volunteer =
-            upkeep.db.run(async |db| runner::volunteer(db, id, 2 * pause, options.retention).await);
-        let chosen = step("reconciler election", volunteer).await;
-        is_reconciler.set(chosen == Some(Reconciler::This));
-        match chosen {
-            // The throttle delays only the scan, and not the call of `volunteer` above. If this worker gave up its role while it
-            // waits after a slow scan, another worker would take the role and repeat that scan at once.
-            Some(Reconciler::This) if throttle.is_due() => {
-                let began = Instant::now();
-                // Only a run that has requeued no job counts towards the throttle. A run that has requeued some was slow for a
-                // good reason, and may have left more to do.
-                if upkeep.reconcile(&pace, &position).await.is_some_and(|report| report.requeued == 0) {
-                    throttle.record(began.elapsed());
-                }
+        let volunteer = upkeep.db.run(async |db| runner::volunteer(db, id, 2 * pause).await);
+        is_reconciler.set(step("reconciler election", volunteer).await == Some(true));
+        // The throttle delays only the scan, and not the call of `volunteer` above. If this worker gave up its role while it
+        // waits after a slow scan, another worker would take the role and repeat that scan at once.
+        if is_reconciler.get() && throttle.is_due() {
+            let began = Instant::now();
+            // Only a run that has requeued no job counts towards the throttle. A run that has requeued some was slow for a
+            // good reason, and may have left more to do.
+            if upkeep.reconcile(&pace, &position).await.is_some_and(|report| report.requeued == 0) {
+                throttle.record(began.elapsed());
             }
-            Some(Reconciler::Another { retention: Some(other) }) if known.insert(other.as_secs()) => {
-                warn!(own_s, other_s = other.as_secs(), "{OTHER_RETENTION}");
-            }
-            _ => {}
         }
         sleep(pause).await;
     }

@@ -20,7 +20,7 @@ use crate::periodic::PeriodicJobs;
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 use crate::repair::expiry::Expiry;
-use crate::repair::janitor::{self, Retention};
+use crate::repair::janitor;
 use crate::repair::reconciler::{self, Pace, Position, ReconcilerReport};
 
 /// The time limit of one round of the reconciler or the janitor. No further statement begins after it.
@@ -100,10 +100,10 @@ impl Upkeep {
         }
     }
 
-    pub async fn clean_up(&self, retention: Retention) -> Infallible {
+    pub async fn clean_up(&self) -> Infallible {
         loop {
             let report =
-                step("janitor", janitor::run_on(&self.db, &retention, TimeLeft::lasting(STEP))).await;
+                step("janitor", janitor::run_with_stored_retention(&self.db, TimeLeft::lasting(STEP))).await;
             let pause = match report {
                 Some(report) if report.limit_reached => Duration::ZERO,
                 Some(_) => Duration::from_mins(5),

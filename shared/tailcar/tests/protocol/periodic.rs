@@ -34,12 +34,12 @@ async fn pass(db: &PgPool, time: &str) {
 
 #[testkit::test(OwnSchema)]
 async fn only_a_schedule_that_stayed_catches_up_after_weeks(db: PgPool) {
-    // A tick of the last hour would get a job beside the latest of the earlier ones.
+    // No tick falls into the moment of a run.
     let hour = (Utc::now().hour() + 12) % 24;
-    let schedules = [1, 15].map(|day| format!("0 {hour} {day} * *"));
+    let schedules = ["MON", "THU"].map(|day| format!("0 {hour} * * {day}"));
     let both = schedules.each_ref().map(String::as_str);
     let (first, other) = both.split_at(1);
-    for (then, ticks) in [(other, 0), (&both[..], 1)] {
+    for (then, ticks) in [(other, 0), (&both[..], 10)] {
         run(&db, first).await;
         pass(&db, "70 days").await;
 
@@ -47,6 +47,18 @@ async fn only_a_schedule_that_stayed_catches_up_after_weeks(db: PgPool) {
 
         assert_eq!(whole(&db, JOBS).await, ticks, "{then:?}");
     }
+}
+
+#[testkit::test(OwnSchema)]
+async fn long_outage_leaves_the_ticks_of_the_last_hour_and_a_hundred_before_and_reports_the_rest(db: PgPool) {
+    run(&db, &[EACH_MINUTE]).await;
+    pass(&db, "30 days").await;
+
+    run(&db, &[EACH_MINUTE]).await;
+
+    assert_eq!(whole(&db, JOBS).await, 160);
+    let gap = "select extract(epoch from (select min(substr(job_key, 6)::timestamptz) from job) - skipped_tick)::bigint from tailcar_schedule";
+    assert_eq!(whole(&db, gap).await, 60);
 }
 
 #[testkit::test(OwnSchema)]

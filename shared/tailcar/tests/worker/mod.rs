@@ -11,6 +11,7 @@ mod migrating;
 mod receiving;
 mod refusals;
 mod resuming;
+mod retention;
 mod routes;
 mod sending;
 mod sessions;

@@ -58,13 +58,51 @@ async fn metric_shows_a_queue_whose_messages_are_rejected_or_which_this_worker_d
     sqs.send_message().queue_url(&url).message_body("{}").send().await.unwrap();
     until(async || gauge(&receiver, RECEIVING).await == 0).await;
 
-    assert!(get(&receiver.router, "/v1/pipeline").await.contains("Cannot receive from queue orders"));
+    // In Lambda, the next try may be minutes away.
+    receiver.stop().await;
+    execute(&db, "update tailcar_received_queue set failed_at = now() - interval '1 hour'").await;
+    assert!(get(&other.router, "/v1/pipeline").await.contains("Cannot receive from queue orders"));
 
     execute(&db, "drop trigger full_disk on job").await;
+    let receiver = Running::spawn(worker().receive_from("orders", &url).lease(LEASE));
     until_true(&db, ALL_DONE).await;
-    execute(&db, "update tailcar_start_failure set failed_at = now() - interval '1 min'").await;
+    execute(&db, "update tailcar_received_queue set failed_at = now() - interval '1 min'").await;
     assert_eq!(gauge(&receiver, RECEIVING).await, 1);
     tokio::join!(receiver.stop(), other.stop());
+}
+
+#[testkit::test(OwnSchema)]
+async fn queue_that_no_worker_polls_is_a_problem_until_one_does_or_the_pipeline_drops_it(db: PgPool) {
+    const PASS: &str = "update tailcar_received_queue set polled_at = polled_at - interval '3 min'";
+    let (sqs, url) = queue().await;
+    let worker = || {
+        let jobs = Service::quick().pipeline();
+        Worker::new(pool(&db, 4), || {
+            jobs().external(async |_: Job<Placed>| anyhow::Ok(())).receive::<Placed>("orders")
+        })
+    };
+    let pages = tailcar::api::direct(db.clone());
+    let is_reported =
+        async || get(&pages, "/v1/pipeline").await.contains("No worker has polled queue orders for 3 min");
+    let other = Running::spawn(worker().destinations(["calls"]));
+    other.until_health("200 running").await;
+    assert!(!get(&pages, "/v1/pipeline").await.contains("cannot_receive"));
+    execute(&db, PASS).await;
+    assert!(is_reported().await);
+    other.stop().await;
+
+    sqs.send_message().queue_url(&url).message_body("{}").send().await.unwrap();
+    let receiver = Running::spawn(worker().receive_from("orders", &url));
+    until_true(&db, "select polled_at > now() - interval '1 min' from tailcar_received_queue").await;
+    assert!(!is_reported().await);
+    receiver.stop().await;
+    execute(&db, PASS).await;
+    assert!(is_reported().await, "also without any worker");
+
+    let without_queue = Running::spawn(Service::quick().worker(&db));
+    without_queue.until_health("200 running").await;
+    assert!(!is_reported().await);
+    without_queue.stop().await;
 }
 
 #[testkit::test(OwnSchema)]

@@ -182,3 +182,31 @@ async fn status_says_how_to_send_events_that_no_worker_has_a_url_for(db: PgPool)
     until_true(&db, ALL_SENT).await;
     tokio::join!(worker.stop(), sender.stop());
 }
+
+#[testkit::test(OwnSchema)]
+async fn local_run_logs_an_event_and_leaves_it_for_a_worker(db: PgPool) {
+    let log = &*super::log::LOG;
+    let pipeline = Service::quick().pipeline()().event_queue("audit");
+    let scene = async {
+        for body in ["first of a local run", "second of a local run"] {
+            execute(&db, &format!("select tailcar_publish('audit', '{body}')")).await;
+            until(async || !log.records_with(&[body]).is_empty()).await;
+            // The relay would bury an event of this age if it took the queue for an unknown one.
+            execute(
+                &db,
+                "update outbox_event set next_attempt_at = now() - interval '2 h' where job_id is null",
+            )
+            .await;
+        }
+        add(&db, Call {}, 1).await;
+        until_true(&db, ALL_DONE).await;
+    };
+
+    Box::pin(pipeline.run_until(&db, scene)).await.unwrap();
+
+    assert_eq!(log.records_with(&["first of a local run"]).len(), 1);
+    assert_eq!(
+        text(&db, "select string_agg(status, ' ') from outbox_event where destination = 'audit'").await,
+        "NEW NEW"
+    );
+}

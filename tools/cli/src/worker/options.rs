@@ -54,9 +54,9 @@ pub struct Options {
     /// How long a claim lasts without renewal, after which another worker may take over the job.
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub(super) lease: u32,
-    /// How long to keep finished jobs, and therefore their keys.
-    #[arg(long, value_name = "DAYS", default_value_t = 35)]
-    retention: u16,
+    /// How long to keep finished jobs, and therefore their keys. Defaults to the outbox's stored retention, at first 35 days.
+    #[arg(long, value_name = "DAYS")]
+    retention: Option<u16>,
     /// Serve /pipeline/health and /pipeline/metrics on this address, such as 0.0.0.0:9000.
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub(super) listen: Option<SocketAddr>,
@@ -79,10 +79,10 @@ pub(super) enum LogFormat {
 
 impl Options {
     pub(super) fn apply(&self, worker: Worker) -> Worker {
-        let mut worker = worker
-            .grace(self.grace())
-            .lease(self.lease())
-            .retention(Duration::from_hours(24) * self.retention.into());
+        let mut worker = worker.grace(self.grace()).lease(self.lease());
+        if let Some(days) = self.retention {
+            worker = worker.retention(Duration::from_hours(24) * days.into());
+        }
         if let Some(chosen) = &self.destinations {
             worker = worker.destinations(chosen);
         }

@@ -5,7 +5,7 @@ use chrono::TimeDelta;
 
 use super::{Evidence, Finding, Kind, LATE};
 use crate::api::destination::Destination;
-use crate::api::format::duration;
+use crate::api::format::{distance, duration};
 use crate::monitor::failing::FailingQueue;
 
 /// Reports a received message that has waited for too long. Other jobs may wait for a limit as long as they like.
@@ -20,10 +20,20 @@ pub fn backlog(each: &Destination) -> Option<Finding> {
 }
 
 pub fn findings(evidence: &Evidence) -> Vec<Finding> {
-    let advice = "Its messages are waiting in SQS. If the error is from SQS, check the queue's URL and the sqs:ReceiveMessage and \
-                  sqs:DeleteMessage permissions. If it is from the database, fix the problem it reports. Receiving then resumes.";
-    let finding = |FailingQueue { queue, error }: &FailingQueue| {
-        Finding::new(Kind::CannotReceive, format!("Cannot receive from queue {queue}: {error}"), advice)
+    const FAILING: &str = "Its messages are waiting in SQS. If the error is from SQS, check the queue's URL and the sqs:ReceiveMessage \
+                           and sqs:DeleteMessage permissions. If it is from the database, fix the problem it reports. This clears \
+                           within a minute of the next stored message.";
+    const UNPOLLED: &str = "Its messages are waiting in SQS, which deletes them after four days by default. Start a worker that runs \
+                            the destination of its jobs, with the queue's URL in --receive-from or .receive_from(…).";
+    let finding = |FailingQueue { queue, error, polled_at }: &FailingQueue| {
+        let (summary, advice) = match error {
+            Some(error) => (format!("Cannot receive from queue {queue}: {error}"), FAILING),
+            None => (
+                format!("No worker has polled queue {queue} for {}", distance(*polled_at, evidence.now)),
+                UNPOLLED,
+            ),
+        };
+        Finding::new(Kind::CannotReceive, summary, advice)
     };
     evidence.failing_queues.iter().map(finding).collect()
 }

@@ -24,6 +24,7 @@ pub use crate::attempt::report::{Cause, Kind, Remote, Report};
 use crate::consumer::start_failure;
 use crate::job::payload;
 use crate::lambda::deploy::Needs;
+use crate::periodic::OLDER_TICKS;
 use crate::process::Failed;
 use crate::receive::Subscription;
 pub use crate::worker::capacity::{Capacity, CapacityGuard};
@@ -81,6 +82,9 @@ struct DescribedSchedule {
     job_type: String,
     payload: Box<RawValue>,
     group: Option<String>,
+    /// Whether the handler can see its tick. A Django task cannot, so the jobs of its missed ticks would all do the same.
+    #[serde(default)]
+    sees_tick: bool,
     /// The file and line at which the schedule was declared, for error messages.
     place: String,
 }
@@ -165,12 +169,13 @@ fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pip
     let empty = Pipeline { event_queues, for_workers, ..Pipeline::new() };
     let mut pipeline =
         job_types.into_iter().fold(empty, |pipeline, each| with_type(pipeline, each, processes));
-    for DescribedSchedule { schedule, job_type: name, payload, group, place } in schedules {
+    for DescribedSchedule { schedule, job_type: name, payload, group, sees_tick, place } in schedules {
         let job_type = pipeline.job_types().into_iter().find(|known| known.name == name);
         let job_type = job_type.ok_or(format!("{place}: job type {name} has a schedule but no handler"))?;
         let Some(schedule) = pipeline.parsed(&schedule, place) else { continue };
         let payload: Value = payload::read(payload.get())?;
-        pipeline.periodic.add_with(job_type, schedule, move |_, key| {
+        let older_ticks = if sees_tick { OLDER_TICKS } else { 1 };
+        pipeline.periodic.add_with(job_type, schedule, older_ticks, move |_, key| {
             group.iter().fold(JobRequest::untyped(&job_type, key, payload.clone()), JobRequest::group)
         });
     }

@@ -11,6 +11,7 @@ use sqlx::PgPool;
 use tokio::time::sleep;
 
 use super::consumer::Consumer;
+use super::events;
 use super::queue::{MemoryQueue, MemorySender};
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::holds::Holds;
@@ -22,7 +23,6 @@ use crate::pipeline::router::UNKNOWN_GRACE;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
 use crate::relay::{self, Relay, burial};
-use crate::repair::janitor::Retention;
 use crate::repair::reconciler::Pace;
 use crate::worker::upkeep::{HOLD_TICKS, STEP, Upkeep};
 
@@ -34,7 +34,9 @@ const TICK: Duration = Duration::from_secs(1);
 pub(super) struct Components {
     pub db: PgPool,
     relay: Relay<MemorySender>,
+    /// The pipeline's destinations and event queues.
     lanes: Vec<String>,
+    event_queues: Vec<String>,
     consumers: Vec<Consumer>,
     consumer_timeout: Duration,
     upkeep: Upkeep,
@@ -59,8 +61,9 @@ impl Components {
         for (destination, queue) in &sender.0 {
             consumers.push(Consumer::new(&mut pipeline, destination, queue.clone(), start).await?);
         }
-        let lanes: Vec<_> =
-            destinations.into_iter().map(str::to_owned).chain(pipeline.event_queues).collect();
+        let (destinations, event_queues) =
+            (destinations.into_iter().map(str::to_owned), Vec::from_iter(pipeline.event_queues));
+        let lanes = destinations.clone().chain(event_queues.clone()).collect();
         let settings = relay::Settings {
             // The relay works in runs, and takes a lease on each destination that it sends to. Both are short here, because a
             // shutdown waits for the current run to end, and a restart after a kill waits for the old lease to expire.
@@ -68,7 +71,8 @@ impl Components {
             send_timeout: TICK,
             lease: 2 * TICK,
             unknown_grace: UNKNOWN_GRACE,
-            ..relay::Settings::new(lanes.iter().map(|name| (name.clone(), name.clone())).collect())
+            left_waiting: event_queues.clone(),
+            ..relay::Settings::new(destinations.map(|name| (name.clone(), name)).collect())
         };
         // The relay gets its own pool. Otherwise handlers that hold every connection would keep it from renewing its leases.
         let own = start.pools.another(2);
@@ -89,6 +93,7 @@ impl Components {
             db,
             relay,
             lanes,
+            event_queues,
             consumers,
             consumer_timeout,
             takes_over,
@@ -171,8 +176,8 @@ impl Components {
         }
     }
 
-    /// Runs the background tasks: it repairs lost messages, expires jobs, enqueues periodic jobs, records throughput, renews the
-    /// stored job types and limits, and removes old rows.
+    /// Runs the background tasks: it repairs lost messages, expires jobs, enqueues periodic jobs, records throughput, logs
+    /// integration events, renews the stored job types and limits, and removes old rows.
     ///
     /// The last two are left out if `TAILCAR_TAKE_OVER` has let this process run on the database of a deployed pipeline. That
     /// deployment may keep its rows for longer than the default.
@@ -183,7 +188,8 @@ impl Components {
             never = self.hold_and_schedule() => never,
             never = upkeep.expire(5 * TICK, || true) => never,
             never = upkeep.record_throughput(|| true) => never,
-            never = upkeep.clean_up(Retention::default()), if !self.takes_over => never,
+            never = events::log(&self.db, &self.event_queues, TICK), if !self.event_queues.is_empty() => never,
+            never = upkeep.clean_up(), if !self.takes_over => never,
         }
     }
 

@@ -1,12 +1,13 @@
 //! The *local run*: a whole pipeline in one process, for development.
 //!
 //! `components` runs the same code as on AWS: the relay sends a message for each job, the consumers run the jobs, and the
-//! reconciler has lost messages sent again. The in-memory queues of `queue` replace SQS. `pages` serves the web console, and
-//! `signals` handles Ctrl-C. The queues' messages are lost when the process ends. That is no different from SQS losing messages,
-//! and the reconciler repairs it.
+//! reconciler has lost messages sent again. The in-memory queues of `queue` replace SQS. `pages` serves the web console, `events`
+//! logs integration events, and `signals` handles Ctrl-C. The queues' messages are lost when the process ends. That is no different
+//! from SQS losing messages, and the reconciler repairs it.
 
 mod components;
 mod consumer;
+mod events;
 mod pages;
 mod queue;
 mod settings;
@@ -92,8 +93,7 @@ fn require_local(runner: Runner) -> Result<(), Failed> {
         Runner::Local => Ok(()),
         Runner::Stack => {
             Err("this outbox belongs to a deployed stack or to workers, and a local run would take their jobs: \
-                              point DATABASE_URL at a development database. If this one is a copy, set TAILCAR_TAKE_OVER=true; \
-                              its integration events are then logged and never sent. \
+                              point DATABASE_URL at a development database. If this one is a copy, set TAILCAR_TAKE_OVER=true. \
                               If a worker has marked your development database, stop it and clear the mark: \
                               `update tailcar_outbox.tailcar_runner set is_local = true`"
                 .into())

@@ -79,23 +79,12 @@ impl Messages {
 }
 
 /// Replaces SQS for the relay, which sends the outbox's messages. A destination's name serves as the URL of its in-memory queue.
-///
-/// Any other name is taken for another service's queue, to which the pipeline publishes integration events. Those messages are
-/// only logged.
 pub(super) struct MemorySender(pub BTreeMap<&'static str, MemoryQueue>);
 
 impl Sender for MemorySender {
     async fn send(&self, destination: &str, entries: &[BatchEntry]) -> Result<SendReply, SendError> {
         for entry in entries {
-            if let Some(queue) = self.0.get(destination) {
-                queue.messages().push(&entry.body, Duration::ZERO);
-            } else {
-                tracing::info!(
-                    queue = destination,
-                    body = entry.body,
-                    "a local run sends no events; a stack or a worker would have sent this one"
-                );
-            }
+            self.0[destination].messages().push(&entry.body, Duration::ZERO);
         }
         Ok(SendReply { sent: entries.iter().map(|entry| entry.id.clone()).collect(), refused: Vec::new() })
     }

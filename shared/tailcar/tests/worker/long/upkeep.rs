@@ -30,7 +30,7 @@ async fn one_worker_looks_for_lost_jobs_a_few_pages_at_a_time_and_another_takes_
 }
 
 #[testkit::test(OwnSchema)]
-async fn new_limit_and_another_retention_are_each_logged(db: PgPool) {
+async fn new_limit_is_logged(db: PgPool) {
     #[derive(Serialize, Deserialize)]
     struct Stranger {}
     impl Payload for Stranger {
@@ -40,15 +40,10 @@ async fn new_limit_and_another_retention_are_each_logged(db: PgPool) {
     let jobs = || {
         Pipeline::new().external(async |_: Job<Stranger>| anyhow::Ok(())).limit("stranger", Limit::in_order())
     };
-    let first = Running::spawn(Worker::new(pool(&db, 3), jobs).retention(Duration::from_secs(123_456)));
-    until_true(&db, "select reconciler is not null from tailcar_runner").await;
+    let worker = Running::spawn(Worker::new(pool(&db, 3), jobs));
 
-    let second = Running::spawn(Service::quick().worker(&db));
-
-    for words in [["stranger", "in_order"], ["123456", "a different retention"]] {
-        until(async || !log.records_with(&words).is_empty()).await;
-    }
-    tokio::join!(first.stop(), second.stop());
+    until(async || !log.records_with(&["stranger", "in_order"]).is_empty()).await;
+    worker.stop().await;
 }
 
 #[testkit::test(OwnSchema)]
@@ -86,5 +81,18 @@ async fn janitor_keeps_two_hundred_past_workers_and_the_last_of_each_destination
         "select count(*) = 201 and max(host::integer) = 300 from tailcar_worker where has_stopped",
     )
     .await;
+    worker.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn six_hours_without_a_worker_lose_no_hourly_tick(db: PgPool) {
+    execute(&db, "insert into tailcar_schedule values ('call', now() - interval '6 h', array['CRON_TZ=UTC 0 * * * *'])").await;
+    let service = Service::quick();
+    let calls = service.pipeline();
+    let worker = Running::spawn(Worker::new(pool(&db, 3), || calls().every("0 * * * *", Call {})));
+
+    service.until_called(6).await;
+
+    assert!(!get(&worker.router, "/v1/pipeline").await.contains("skipped_tick"));
     worker.stop().await;
 }

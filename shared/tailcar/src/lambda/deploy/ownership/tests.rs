@@ -188,7 +188,7 @@ async fn local_run_and_workers_are_no_stack(db: PgPool) {
     assert_eq!(runner::mark_local(&db).await.unwrap(), runner::Runner::Local);
     execute(&db, &format!("set local application_name = '{}'; {RELAY}", runner::LOCAL_RELAY)).await;
     runner::mark_deployed(&db).await.unwrap();
-    runner::volunteer(&db, sqlx::types::Uuid::nil(), SILENCE, SILENCE).await.unwrap();
+    runner::volunteer(&db, sqlx::types::Uuid::nil(), SILENCE).await.unwrap();
 
     deploy(&db, PRODUCTION, Change::Create).await.unwrap();
 

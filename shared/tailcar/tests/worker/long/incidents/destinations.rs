@@ -76,7 +76,7 @@ async fn queue_that_cannot_be_received_is_a_problem_until_a_minute_after_it_can(
     let sqs = tailcar::lambda::aws::sqs(&tailcar::lambda::aws::load().await);
     sqs.send_message().queue_url(url).message_body("{}").send().await.unwrap();
     until_true(&db, ALL_DONE).await;
-    execute(&db, "update tailcar_start_failure set failed_at = failed_at - interval '1 min'").await;
+    execute(&db, "update tailcar_received_queue set failed_at = failed_at - interval '1 min'").await;
     expect_cure(&db, "cannot_receive", &problem).await;
     worker.stop().await;
 }

@@ -255,16 +255,15 @@ async fn visitor_that_changes_a_limit_or_the_retention_is_in_the_audit_log_and_a
     let fleet = start(limited.worker(&db)).await;
     assert_eq!(text(&db, log).await, "");
 
-    start(FIRST.worker(&db).retention(Duration::from_hours(24))).await.stop().await;
+    start(FIRST.worker(&db).retention(Duration::from_hours(40 * 24))).await.stop().await;
 
-    until_true(&db, "select count(*) >= 4 from operator_action").await;
+    until_true(&db, "select count(*) >= 3 from operator_action").await;
     fleet.stop().await;
     let expected = r#"LIMIT exports its pipeline has changed the limits from "destination rate 3 per 3600 s" to "none"
-RETENTION its settings have changed the retention from 35 to 1 days
-LIMIT exports its pipeline has changed the limits from "none" to "destination rate 3 per 3600 s"
-RETENTION its settings have changed the retention from 1 to 35 days"#;
+RETENTION its settings have changed the retention from 35 to 40 days
+LIMIT exports its pipeline has changed the limits from "none" to "destination rate 3 per 3600 s""#;
     assert_eq!(text(&db, log).await, expected);
     let who = format!("select bool_and(who like '% (process {})') from operator_action", std::process::id());
     assert_eq!(text(&db, &who).await, "true");
-    assert!(get(&tailcar::api::direct(db.clone()), "/pipeline/actions").await.contains("from 35 to 1 days"));
+    assert!(get(&tailcar::api::direct(db.clone()), "/pipeline/actions").await.contains("from 35 to 40 days"));
 }
