@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 090d6a6323b5ce14
+      SchemaHash: cb6c808c1c87e5ee
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

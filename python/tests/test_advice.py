@@ -178,7 +178,7 @@ def test_ticks_that_pile_up_are_replaced_and_other_groups_lose_no_job(operator, 
     other = 'pipeline.transaction(tailcar.JobType("other", Empty, destination="work"))(run)\npipeline.limit("work", concurrency=1)'
     operator.deploy(before="time.sleep(600)", more=other)
     ticks = [operator.enqueue(group="report", more=f", key => 'cron:2020-01-0{day}T00:00:00Z'") for day in (1, 2, 3)]
-    operator.advice(ticks[2], "its own destination")
+    operator.advice(ticks[2], "replaces their type")
     operator.deploy(more=other)
     until(lambda: outbox.value(SUCCEEDED) == 3)
     operator.stop()

@@ -130,7 +130,7 @@ each_way = pytest.mark.parametrize(
 def test_many_jobs_have_the_rows_that_each_has_alone(outbox, transaction):
     aged = tailcar.JobType("aged", Work, destination="work", max_attempts=3, max_age=timedelta(hours=1))
     key, group = '"ü" \\ :a %s\n🚃', '{"it\'s"} 100%'
-    rows = """select json_agg(to_jsonb(job) - '{created_at, group_name, ready_at, next_attempt_at}'::text[])
+    rows = """select json_agg(to_jsonb(job) - '{created_at, group_name, ready_at, next_attempt_at, requested_delay}'::text[])
                 from tailcar_outbox.job where job_type = 'aged'"""
     aged.enqueue(outbox.db, Work(key), key=key, run_at=TOMORROW)
     alone = outbox.value(rows)
@@ -209,7 +209,7 @@ def test_key_finds_its_job_through_its_life(outbox, transaction):
             "unknown",
         ]
         first = call(brief.enqueue, Work(), key="a", run_at=TOMORROW)
-        assert call(brief.enqueue, Work(), key="a") == tailcar.Enqueued(first.id, is_new=False)
+        assert call(brief.enqueue, Work(), key="a", run_at=TOMORROW) == tailcar.Enqueued(first.id, is_new=False)
         with pytest.raises(tailcar.Conflict, match=r"^a \S+ job with key 'a'"):
             call(brief.enqueue, Work("other"), key="a")
         assert not call(brief.enqueue, Work("other"), key="a", ignore_conflict=True).is_new
@@ -364,3 +364,25 @@ def test_payload_that_would_not_arrive_is_refused_and_the_transaction_goes_on(ou
 def test_mistake_is_named_at_once(outbox, mistake, cause):
     with pytest.raises((TypeError, ValueError), match=cause):
         mistake(outbox.db)
+
+
+@each_way
+@pytest.mark.parametrize("group", [None, "acme"])
+def test_key_refuses_a_different_request_and_says_what_to_call(outbox, transaction, group):
+    with transaction(outbox.url) as call:
+        request = {"key": "a", "group": group, "run_at": TOMORROW}
+        first = call(WORK.enqueue, Work(), **request)
+        assert not call(WORK.enqueue, Work(), **request).is_new
+
+        for change, problem in [({"run_at": None}, "another time: call reschedule"), ({"group": "other"}, "another group")]:
+            with pytest.raises(tailcar.Conflict, match=f"{problem}.*ignore_conflict"):
+                call(WORK.enqueue, Work(), **request | change)
+            assert call(WORK.enqueue, Work(), **request | change, ignore_conflict=True) == tailcar.Enqueued(first.id, is_new=False)
+        call(WORK.cancel, "a")
+        with pytest.raises(tailcar.Conflict, match="was cancelled: call reschedule"):
+            call(WORK.enqueue, Work(), **request)
+
+
+def test_empty_key_is_refused():
+    with pytest.raises(ValueError, match="key is empty"):
+        WORK.job(Work(), key="", ignore_conflict=True)

@@ -7,6 +7,8 @@ import tailcar
 from subject import WORK, Work
 
 HOUR = timedelta(hours=1)
+IN_ORDER = """insert into tailcar_outbox.tailcar_limit (destination, concurrency, in_order, digest, held_until, applied_until)
+              values ('work', 1, true, '', now(), 'infinity')"""
 ADMIT = "select admitted from tailcar_outbox.tailcar_admit('work')"
 
 
@@ -68,18 +70,51 @@ def test_group_without_a_valid_name_is_refused(group):
 
 def test_each_rule_is_described_in_microseconds():
     pipeline = tailcar.Pipeline()
-    pipeline.limit("work", latest=(timedelta(0), HOUR), group_rate=(1, HOUR), destination_rate=(2, timedelta(milliseconds=5)))
+    pipeline.limit(
+        "work", latest=(timedelta(0), HOUR), replaces=[WORK], group_rate=(1, HOUR), destination_rate=(2, timedelta(milliseconds=5))
+    )
 
     assert [limit["rule"] for limit in pipeline._describe()["limits"]] == [
-        {"latest": [0, 3_600_000_000]},
+        {"latest": [0, 3_600_000_000, ["work"]]},
         {"group_rate": [1, 3_600_000_000]},
         {"destination_rate": [2, 5_000]},
     ]
 
 
 @pytest.mark.parametrize(
-    "rule", [{}, {"concurrency": 1.5}, {"concurrency": True}, {"latest": HOUR}, {"group_rate": (10, 1)}, {"latest": (-HOUR, HOUR)}]
+    "rule",
+    [
+        {},
+        {"concurrency": 1.5},
+        {"concurrency": True},
+        {"latest": HOUR},
+        {"group_rate": (10, 1)},
+        {"latest": (-HOUR, HOUR)},
+        {"replaces": [WORK]},
+        {"replaces": [], "latest": (HOUR, HOUR)},
+        {"replaces": WORK, "latest": (HOUR, HOUR)},
+    ],
 )
 def test_limit_of_the_wrong_shape_is_refused_where_it_is_written(rule):
     with pytest.raises(TypeError, match=next(iter(rule), "requires")):
         tailcar.Pipeline().limit("work", **rule)
+
+
+def test_large_batch_without_groups_keeps_its_order_under_a_limit(outbox):
+    outbox.db.execute(IN_ORDER)
+    with outbox.db.transaction():
+        jobs = tailcar.enqueue_all(outbox.db, [WORK.job(Work(), key=str(number)) for number in range(2_001)])
+
+    assert outbox.value(ADMIT) == 1
+    assert outbox.value("select job_id from tailcar_outbox.job where next_attempt_at <= now()") == jobs[0].id
+
+
+@pytest.mark.parametrize("group", [None, "acme"])
+def test_writer_that_states_no_retries_gets_those_of_the_handlers_type(outbox, group):
+    declared = "'code', 'code', 3, '1 hour', '2 s', '2 s', '{}', '', now()"
+    outbox.db.execute(f"insert into tailcar_outbox.tailcar_job_type values ({declared})")
+    writers = [tailcar.JobType("code", Work), tailcar.JobType("code", Work, max_attempts=5, max_age=2 * HOUR)]
+
+    jobs = [outbox.job(writer.enqueue(outbox.db, Work(), group=group).id) for writer in writers]
+
+    assert [(job.max_attempts, job.max_age) for job in jobs] == [(3, HOUR), (5, 2 * HOUR)]

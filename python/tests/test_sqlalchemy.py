@@ -359,20 +359,6 @@ def test_routing_session_enqueues_where_it_writes(outbox, is_write):
     assert WORK.state(outbox.db, "routed") == "queued"
 
 
-@pytest.mark.parametrize("autoflush", [True, False])
-@pytest.mark.parametrize(
-    "write",
-    [lambda db: WORK.enqueue(db, Work(), group="one"), lambda db: tailcar.publish(db, "a.fifo", "body", ordering_key="one")],
-)
-def test_session_flushes_before_it_takes_a_place_in_a_line(outbox, write, autoflush):
-    with Session(engine_for(outbox.url), autoflush=autoflush) as session:
-        session.add(Effect(job_id="first"))
-
-        write(session)
-
-        assert len(session.new) == (0 if autoflush else 1)
-
-
 def test_listener_can_enqueue_a_grouped_job_during_a_flush(outbox):
     with Session(engine_for(outbox.url)) as session, session.begin():
         sa.event.listen(session, "after_flush", lambda *_: WORK.enqueue(session, Work(), key="heard", group="one"))

@@ -53,15 +53,26 @@ create trigger outbox_event_sent after update on outbox_event
     for each row when (new.status = 'PUBLISHED' and new.event_type = 'tailcar-event' and new.job_id is not null)
     execute function tailcar_finish_event();
 
--- Groups
+-- Groups and order
+
+create constraint trigger outbox_event_numbered after insert on outbox_event
+    deferrable initially deferred
+    for each row when (new.ordering_key is not null and new.job_id is null)
+    execute function tailcar_number_event();
 
 create trigger job_parked before update of next_attempt_at, dead_reason on job
     for each row when (new.group_name is not null)
     execute function tailcar_park();
 
-create constraint trigger job_lines_up after insert or update of next_attempt_at, dead_reason, finished_at, dismissed_at on job
+create constraint trigger job_lines_up after update of next_attempt_at, dead_reason, finished_at, dismissed_at on job
     deferrable initially deferred
     for each row when (new.group_name is not null and coalesce(new.ready_at, new.finished_at) is not null)
+    execute function tailcar_line_up();
+
+-- The time is that of tailcar_parked. It is written out, since each insert would otherwise have to inline that function.
+create constraint trigger job_lines_up after insert on outbox_event
+    deferrable initially deferred
+    for each row when (new.next_attempt_at = '9999-09-09 09:09:09Z')
     execute function tailcar_line_up();
 
 create constraint trigger job_leaves_group after delete on job

@@ -25,12 +25,6 @@ class Call(Generic[T]):
     """The statement, with its parameters written as `:name`."""
     parameters: dict[str, object]
     read: Callable[[Sequence[Any]], T]
-    is_ordered: bool = False
-    """Whether the call writes a job of a group, or an event with an ordering key, for which the order of the writes matters.
-
-    A SQLAlchemy session is then flushed first. If two transactions change the same row, the second thus waits for the row's lock
-    before it writes its job or event, so these get the same order as the changes.
-    """
     writes: bool = True
     origins: dict[str, str] = field(default_factory=dict)
     """What the call writes and which line has asked for it, for the warning if that is never committed. See `from_caller`."""

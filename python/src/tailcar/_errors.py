@@ -18,7 +18,7 @@ class PayloadError(Error, ValueError):
 
 
 class Conflict(Error):
-    """A job with this key exists with another payload or destination. The transaction can go on."""
+    """The request differs from the job with its key, or your service has cancelled that job. The transaction can go on."""
 
 
 class SchemaTooOld(Error):

@@ -58,7 +58,7 @@ def _publishing(
         parameters["trace"] = trace
     sql, origins = PUBLISH_TRACED if trace else PUBLISH, from_caller([f"an event for the queue {queue}"])
     try:
-        yield Call(sql, parameters, lambda row: row[0], is_ordered=ordering_key is not None, origins=origins)
+        yield Call(sql, parameters, lambda row: row[0], origins=origins)
     except Exception as error:
         texts = (queue, body, ordering_key, id, *(text for pair in dict(attributes or {}).items() for text in pair))
         if any(re.search("[\0\ud800-\udfff]", str(text)) for text in texts):

@@ -16,6 +16,7 @@ JobState = Literal["scheduled", "queued", "running", "retrying", "succeeded", "d
 Cancellation = Literal["cancelled", "finished", "unknown"]
 Rescheduling = Literal["rescheduled", "too_late", "unknown"]
 
+RETRY_FOR = timedelta(days=1)
 FIRST_WAIT_SECONDS = 2
 LONGEST_WAIT_SECONDS = 3600
 # This is the database's upper limit both for a job's attempts and for its maximum age in seconds.
@@ -31,8 +32,9 @@ class JobType(Generic[P]):
     """A kind of work: its name, the class of its payloads, and how its jobs are retried.
 
     `payload` is a dataclass or a pydantic model. Types with the same `destination`, which is the name by default, share a queue, a
-    consumer and its pauses. A failing job is retried for at least `retry_for`, unless `max_attempts` is given, and is dead once it
-    is older than `max_age`. With `exclude_unset`, the fields of a pydantic model that were not set arrive unset.
+    consumer and its pauses. A failing job is retried for at least `retry_for`, a day by default, unless `max_attempts` is given,
+    and is dead once it is older than `max_age`. With `exclude_unset`, the fields of a pydantic model that were not set arrive
+    unset.
 
     The `db` of each method is a connection or session of psycopg, SQLAlchemy or Django. The method runs in its transaction,
     and does not commit.
@@ -44,7 +46,7 @@ class JobType(Generic[P]):
         payload: type[P],
         *,
         destination: str | None = None,
-        retry_for: timedelta = timedelta(days=1),
+        retry_for: timedelta | None = None,
         max_attempts: int | None = None,
         max_age: timedelta | None = None,
         exclude_unset: bool = False,
@@ -57,10 +59,12 @@ class JobType(Generic[P]):
             )
         if max_attempts is not None and not 1 <= max_attempts <= NUMBER_MAX:
             raise ValueError(f"max_attempts must be between 1 and {NUMBER_MAX}")
-        attempts, self._longest_wait = _outlasting(whole_seconds("retry_for", retry_for))
+        attempts, self._longest_wait = _outlasting(whole_seconds("retry_for", RETRY_FOR if retry_for is None else retry_for))
         self.name = name
         self.destination = destination or name
         self._max_attempts = max_attempts or attempts
+        # A service may enqueue a type that another service handles. What it leaves out then comes from that service's declaration.
+        self._states_attempts = max_attempts is not None or retry_for is not None
         self._max_age = None if max_age is None else whole_seconds("max_age", max_age)
         self._codec = Codec(payload, exclude_unset=exclude_unset)
 
@@ -79,8 +83,9 @@ class JobType(Generic[P]):
     ) -> Enqueued:
         """Writes a job, which runs if and only if the transaction commits, and not before `run_at`.
 
-        While a job of this type and `key` exists, enqueuing it again does nothing. If its payload differs, that raises `Conflict`,
-        unless `ignore_conflict` is set. The limits of the job's destination apply to each `group` separately.
+        While a job of this type and `key` exists, repeating the request does nothing. Another payload, group or time raises
+        `Conflict`, as does a job that you have cancelled, unless `ignore_conflict` is set. The limits of the job's destination
+        apply to each `group` separately.
         """
         return enqueuing([self.job(payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict)]).run(db)[0]
 
@@ -111,10 +116,10 @@ class JobType(Generic[P]):
         return JobRequest(
             self.name,
             self.destination,
-            self._max_attempts,
+            self._max_attempts if self._states_attempts else None,
             self._max_age,
             self._codec.encode(payload),
-            None if key is None else _text(key),
+            None if key is None else _new_key(key),
             None if group is None else group_name(group),
             None if run_at is None else _aware(run_at),
             ignore_conflict,
@@ -201,6 +206,12 @@ def _text(key: str) -> str:
     if "\0" in key:
         raise ValueError("key must not contain a NUL character")
     return key
+
+
+def _new_key(key: str) -> str:
+    if key == "":
+        raise ValueError("key is empty: pass a key that identifies the work, or None")
+    return _text(key)
 
 
 def group_name(group: str) -> str:

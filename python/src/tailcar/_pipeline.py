@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import json
 import sys
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
@@ -26,7 +26,7 @@ P = TypeVar("P")
 Db = TypeVar("Db")
 AsyncDb = TypeVar("AsyncDb")
 
-PROTOCOL = 7
+PROTOCOL = 8
 """The version of the pipeline's description and of a worker's messages. It must equal the CLI's `foreign::PROTOCOL`."""
 
 # These keep a handler's own type through its decorator, so that a test can call it, await it, or pass an optional argument.
@@ -152,14 +152,17 @@ class Pipeline(Generic[Db]):
         concurrency: int | None = None,
         in_order: bool = False,
         latest: tuple[timedelta, timedelta] | None = None,
+        replaces: Sequence[JobType[Any]] | None = None,
         group_rate: tuple[int, timedelta] | None = None,
         destination_rate: tuple[int, timedelta] | None = None,
     ) -> None:
         """Limits the jobs of a destination. Every limit except `destination_rate` applies to each group separately.
 
         Choose one of: `concurrency` jobs at a time; `in_order`; only the `latest=(quiet, at_most)`. A rate is `(jobs, period)`.
+        The jobs without a group count as one group. In a destination with several types, `replaces` names those that `latest`
+        debounces.
         """
-        for rule in rules(concurrency, in_order, latest, group_rate, destination_rate):
+        for rule in rules(concurrency, in_order, latest, replaces, group_rate, destination_rate):
             self._limits.append({"destination": str(destination), "rule": rule, "place": _place_of_caller()})
 
     def batch_concurrency(self, destination: str, jobs: int) -> None:

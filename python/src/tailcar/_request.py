@@ -12,11 +12,15 @@ from ._call import Call, from_caller
 from ._errors import Conflict
 
 # JSON is sent as text, or a codec that the service has given asyncpg would encode it again.
-ONE = """select array[job_id], array[outcome] from tailcar_outbox.tailcar_try_enqueue_job(
+# Both statements return the ids, and for each job CREATED, KNOWN or the word for what conflicts.
+ONE = """select array[job_id], array[coalesce(difference, outcome)] from tailcar_outbox.tailcar_enqueue_one(
     :job_type, cast(cast(:payload as text) as jsonb), :key, :destination, cast(:max_attempts as integer),
-    cast(:max_age as interval), cast(:run_at as timestamptz))"""
-MANY = """select coalesce(array_agg(job_id order by ordinality), '{}'), coalesce(array_agg(outcome order by ordinality), '{}')
+    cast(:max_age as interval), cast(:run_at as timestamptz), null, true)"""
+MANY = """select coalesce(array_agg(job_id order by ordinality), '{}'),
+           coalesce(array_agg(coalesce(difference, outcome) order by ordinality), '{}')
     from tailcar_outbox.tailcar_write_jobs(cast(cast(:jobs as text) as json)) with ordinality"""
+LIMITS_GROUPS = """select bool_or(tailcar_outbox.tailcar_limits_groups(name) is not false)
+    from json_array_elements_text(cast(cast(:destinations as text) as json)) as name"""
 TRANSACTION_ID: Call[str] = Call("select cast(pg_current_xact_id() as text)", {}, lambda row: row[0], writes=False)
 
 PART_JOBS_MAX = 2_000
@@ -43,7 +47,7 @@ class JobRequest:
 
     _job_type: str
     _destination: str
-    _max_attempts: int
+    _max_attempts: int | None
     _max_age: int | None
     _payload: str
     _key: str | None
@@ -90,9 +94,13 @@ class JobRequest:
         return hashlib.sha256(identity.encode()).hexdigest()
 
     def _enqueued(self, job_id: str, outcome: str) -> Enqueued:
-        if outcome == "CONFLICT" and not self._ignores_conflict:
-            raise Conflict(f"a {self._job_type} job with key {self._key!r} already exists with a different payload or destination")
-        return Enqueued(job_id, is_new=outcome == "CREATED")
+        if outcome in ("CREATED", "KNOWN") or self._ignores_conflict:
+            return Enqueued(job_id, is_new=outcome == "CREATED")
+        problem = {
+            "CANCELLED": "was cancelled: call reschedule to restore it",
+            "TIME": "already exists for another time: call reschedule to move it",
+        }.get(outcome, f"already exists with another {outcome.lower()}: add the value that differs to its key")
+        raise Conflict(f"a {self._job_type} job with key {self._key!r} {problem}, or pass ignore_conflict=True to keep it as is")
 
 
 def _random_id() -> str:
@@ -110,7 +118,7 @@ def enqueue_all(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:
     After a `Conflict` the other jobs are written; roll back if you do not want them.
     """
     batch = list(jobs)
-    parts = _parts(batch)
+    parts = _parts(batch, _limits_groups(batch).run(db)) if _is_large(batch) else []
     # A large batch is split into several statements, but only inside a transaction. In autocommit mode each would commit by itself,
     # and an error could leave half of the batch written. Two different transaction ids reveal that mode.
     if not parts or TRANSACTION_ID.run(db) != TRANSACTION_ID.run(db):
@@ -121,7 +129,7 @@ def enqueue_all(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:
 async def enqueue_all_async(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:
     """`enqueue_all` for an asynchronous connection or session."""
     batch = list(jobs)
-    parts = _parts(batch)
+    parts = _parts(batch, await _limits_groups(batch).run_async(db)) if _is_large(batch) else []
     if not parts or await TRANSACTION_ID.run_async(db) != await TRANSACTION_ID.run_async(db):
         return await enqueuing(batch).run_async(db)
     return _in_order(batch, [row for part in parts for row in await part.run_async(db)])
@@ -135,28 +143,35 @@ def enqueuing(jobs: Sequence[JobRequest]) -> Call[list[Enqueued]]:
 
     if not all(isinstance(job, JobRequest) for job in jobs):
         raise TypeError("enqueue_all expects jobs created by JobType.job")
-    is_grouped = any(job._group is not None for job in jobs)
     origins = from_caller(f"a job of type {name}" for name in {job._job_type for job in jobs})
-    if len(jobs) == 1 and not is_grouped and jobs[0]._trace_header is None:
+    if len(jobs) == 1 and jobs[0]._group is None and jobs[0]._trace_header is None:
         return Call(ONE, jobs[0]._parameters(), read, origins=origins)
-    return Call(MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read, is_ordered=is_grouped, origins=origins)
+    return Call(MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read, origins=origins)
 
 
 Written = tuple[int, str, str]
 """A job's position in its batch, its id and its outcome."""
 
 
-def _parts(jobs: Sequence[JobRequest]) -> list[Call[list[Written]]]:
+def _is_large(jobs: Sequence[JobRequest]) -> bool:
+    return all(isinstance(job, JobRequest) for job in jobs) and len(_cut(jobs, range(len(jobs)))) > 1
+
+
+def _limits_groups(jobs: Sequence[JobRequest]) -> Call[bool]:
+    """Asks whether a destination of `jobs` may have a limit under which its jobs without a group form one."""
+    destinations = json.dumps(sorted({job._destination for job in jobs}))
+    return Call(LIMITS_GROUPS, {"destinations": destinations}, lambda row: row[0], writes=False)
+
+
+def _parts(jobs: Sequence[JobRequest], is_limited: bool) -> list[Call[list[Written]]]:
     """Splits a large batch into several statements. The jobs are sorted by id, so that overlapping calls do not deadlock.
 
-    Returns an empty list if the batch fits into one statement, or if sorting would change the order within a group.
+    Returns an empty list if sorting would change the order within a group. If `is_limited`, the jobs without a group are one.
     """
-    if not all(isinstance(job, JobRequest) for job in jobs) or len(_cut(jobs, range(len(jobs)))) == 1:
-        return []
     order = sorted(range(len(jobs)), key=lambda at: jobs[at]._id_of_key())
-    last: dict[str, int] = {}
+    last: dict[str | None, int] = {}
     for at in order:
-        if (group := jobs[at]._group) is not None:
+        if (group := jobs[at]._group) is not None or is_limited:
             if last.get(group, at) > at:
                 return []
             last[group] = at
@@ -166,7 +181,7 @@ def _parts(jobs: Sequence[JobRequest]) -> list[Call[list[Written]]]:
             return list(zip(positions, row[0], row[1], strict=True))
 
         whole = enqueuing([jobs[at] for at in positions])
-        return Call(whole.sql, whole.parameters, read, bool(last), origins=whole.origins)
+        return Call(whole.sql, whole.parameters, read, origins=whole.origins)
 
     return list(map(part, _cut(jobs, order)))
 

@@ -82,7 +82,7 @@ CREATE TABLE job (
     -- The key is then saved here, so that a redrive or a reschedule can give the new event the same one.
     kept_ordering_key text COLLATE "C",
     -- The group whose limit the job has to wait for (see tailcar_turn), or null if it has no group. It is the empty
-    -- string for a job that has no group, but has been parked to wait for its destination's rate.
+    -- string for a job that has no group, but has been parked to wait for its destination's limits.
     group_name text COLLATE "C",
     -- A job is parked while it waits for a limit to let it run (see tailcar_turn). Its next_attempt_at is then far in
     -- the future, and this column keeps the time at which it is really due. It is null while the job is not parked.
@@ -109,6 +109,17 @@ CREATE TABLE job (
     unrunnable_count integer,
     -- When the first of those claims ended.
     unrunnable_since timestamp with time zone,
+    -- When the writer first asked the job to run, which a reschedule or a redrive does not change. tailcar_difference compares
+    -- repeats of the key with it. It is null for a job from before 0.2, which matches any time and any group.
+    requested_at timestamp with time zone,
+    -- How far in the future requested_at was, or null if the job was due at once.
+    requested_delay interval,
+    -- Whether the job's last cancellation came from the service, and not from an operator.
+    is_cancelled_by_service boolean NOT NULL DEFAULT false,
+    -- This and awaits_max_age are true if the writer left that value out before the job's type was declared. A claim then
+    -- takes it from the type (see tailcar_limits_from_type).
+    awaits_max_attempts boolean NOT NULL DEFAULT false,
+    awaits_max_age boolean NOT NULL DEFAULT false,
     CONSTRAINT job_pkey PRIMARY KEY (job_id),
     CONSTRAINT job_artifact_fkey FOREIGN KEY (artifact_key, artifact_state) REFERENCES artifact(key, state)
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_scale_factor=0.1);

@@ -32,7 +32,8 @@ CREATE TABLE outbox_event (
     -- this time forward, to hide it from other workers.
     next_attempt_at timestamp with time zone NOT NULL DEFAULT now(),
     -- This number gives the order in which events were inserted. Transactions can commit in a different order, so a
-    -- reader that only continued after the highest number it had seen would miss events.
+    -- reader that only continued after the highest number it had seen would miss events. An integration event with an
+    -- ordering key gets a new number at its commit (see tailcar_number_event).
     sequence bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
     -- This number rises whenever the event is queued to be sent again, is parked, or is taken by a worker. A relay or
     -- worker may mark the event as PUBLISHED only if the number is still the one that it read. So a slow sender cannot

@@ -30,6 +30,8 @@ CREATE TABLE tailcar_limit (
     -- True if a migrator has written the row ahead of a deploy, and no host has declared it since. See
     -- tailcar_apply_holds.
     is_provisional boolean NOT NULL DEFAULT false,
+    -- The job types that the limit called latest debounces. It is null unless quiet is set.
+    replaces text[] COLLATE "C",
     CONSTRAINT tailcar_limit_pkey PRIMARY KEY (destination),
     CONSTRAINT tailcar_limit_concurrency_check CHECK (concurrency > 0),
     CONSTRAINT tailcar_limit_group_rate_check CHECK (group_rate > 0),

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use sqlx::PgConnection;
-use tailcar::{Backoff, Enqueued, Failure, Identity, JobType, NewJob, WindowRef, enqueue};
+use tailcar::{Backoff, Conflict, Difference, Error, Failure, Identity, JobRequest, JobType, WindowRef};
 
 use crate::instant;
 
@@ -50,13 +50,22 @@ pub fn news_identity(item_id: &str, revision: &str) -> Identity {
 }
 
 /// Enqueues the follow-up jobs of a handler.
-pub(crate) async fn enqueue_all(tx: &mut PgConnection, jobs: &[NewJob]) -> Result<(), Failure> {
+///
+/// A handler may derive a job that exists already, at another time or after somebody has cancelled it. That job stays as it is.
+/// Only other content under the same id is a bug.
+pub(crate) async fn enqueue_all(
+    tx: &mut PgConnection,
+    jobs: impl IntoIterator<Item: Into<JobRequest>>,
+) -> Result<(), Failure> {
+    let jobs: Vec<JobRequest> = jobs.into_iter().map(Into::into).collect();
     for jobs in jobs.chunks(JOBS_PER_STATEMENT) {
-        if enqueue(tx, jobs).await?.contains(&Enqueued::Conflict) {
-            return Err(Failure::permanent(
-                "JOB_CONFLICT",
-                "a job with the same id but different content already exists",
-            ));
+        match tailcar::enqueue_all(tx, jobs.to_vec()).await {
+            Ok(_)
+            | Err(Error::Conflict(Conflict {
+                difference: Difference::Group | Difference::Time | Difference::Cancelled,
+                ..
+            })) => {}
+            Err(error) => return Err(error.into()),
         }
     }
     Ok(())

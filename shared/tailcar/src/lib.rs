@@ -108,10 +108,10 @@ pub use handler::{
 pub use job::identity::NotAJobId;
 pub use job::window;
 pub use job::{
-    Backoff, Cancellation, DeadReason, Death, Enqueued, EnqueuedJob, Error, EventId, Identity, InvalidJob,
-    JobId, JobRequest, JobState, JobStatus, JobType, Limit, NewEvent, NewJob, PAYLOAD_BYTES_MAX, Part,
-    Payload, Rescheduling, Statement, WindowRef, cancel, enqueue, enqueue_all, enqueue_one, job_state,
-    publish, publish_traced, reschedule, wake,
+    Backoff, Cancellation, Conflict, DeadReason, Death, Difference, Enqueued, EnqueuedJob, Error, EventId,
+    Identity, InvalidJob, JobId, JobRequest, JobState, JobStatus, JobType, Limit, NewEvent, NewJob,
+    PAYLOAD_BYTES_MAX, Part, Payload, Rescheduling, Statement, WindowRef, cancel, enqueue, enqueue_all,
+    enqueue_one, job_state, publish, publish_traced, reschedule, wake,
 };
 /// *(feature `lambda`)*
 #[cfg(feature = "lambda")]

@@ -22,6 +22,7 @@ CHANGES = {
     *("tailcar_job_type.replaced", "tailcar_job_type.failure_digest", "tailcar_job_type.held_digest"),
     *("tailcar_limit.replaced", "tailcar_limit.held_digest"),
     *("tailcar_runner.retention", "tailcar_retention"),
+    *("tailcar_limit.applied_until", "tailcar_limit.applied_id", "tailcar_turn.group_name", "tailcar_turn.changed_by"),
 }
 """The tables and columns that a migration changes or drops on purpose. The tests of that migration say how."""
 MEMBERSHIPS = f"""

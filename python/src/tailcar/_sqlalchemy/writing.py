@@ -25,7 +25,7 @@ def execute(db: Connection | Session | scoped_session[Any], call: Call[Any]) -> 
     if isinstance(db, Connection):
         result: Result[Any] = db.execute(text(call.sql), call.parameters)
     else:
-        if call.is_ordered or FLUSHES_BEFORE_TEXT:
+        if FLUSHES_BEFORE_TEXT:
             db._autoflush()
         with _as_if_flushing(db):
             result = db.execute(text(call.sql), call.parameters, bind_arguments={"clause": A_WRITE})

@@ -1,6 +1,6 @@
 -- Enqueues a JSON array of jobs in the caller's transaction, and returns a row for each, in the same order. The outcome
--- is CREATED, or KNOWN if the same job exists already and nothing was written. If a job with the same id but other
--- content exists, the function raises an error, unless report_conflicts is true: that job's outcome is then CONFLICT.
+-- is CREATED, or KNOWN if the same job exists already and nothing was written. If a job differs from the existing one
+-- with its id, the function raises an error, unless report_conflicts is true: that job's outcome is then CONFLICT.
 -- docs/reference.md lists the fields of a job.
 CREATE OR REPLACE FUNCTION tailcar_enqueue(jobs json, report_conflicts boolean DEFAULT false)
  RETURNS TABLE(job_id text, outcome text)
@@ -17,11 +17,9 @@ begin
     if error is not null then
         raise exception '%', error using errcode = 'invalid_parameter_value';
     end if;
-    for job in select * from tailcar_insert_jobs(jobs) with ordinality as inserted (id, outcome, place) loop
+    for job in select * from tailcar_insert_jobs(jobs) with ordinality as inserted (id, outcome, difference, place) loop
         if job.outcome = 'CONFLICT' and not report_conflicts then
-            raise exception 'jobs[%]: job % already exists with other content', job.place - 1, job.id
-                using errcode = 'unique_violation',
-                      hint = 'The same identity must always stand for the same job type, destination, payload and window.';
+            perform tailcar_enqueue_conflict(format('jobs[%s]: job %s', job.place - 1, job.id), job.difference);
         end if;
         job_id := job.id;
         outcome := job.outcome;

@@ -17,17 +17,10 @@ CREATE OR REPLACE FUNCTION tailcar_enqueue_in_group(
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    error constant text := coalesce(tailcar_group_error(group_name),
-                                    tailcar_job_error(job_type, payload, destination, max_attempts, max_age));
+    written constant record := tailcar_outbox.tailcar_enqueue_one(
+        job_type, payload, key, destination, max_attempts, max_age, run_at, group_name, reports_conflict => false);
 begin
-    if error is not null then
-        raise invalid_parameter_value using message = error;
-    end if;
-    job_id := tailcar_id_of_key(job_type, key);
-    outcome := tailcar_write_rows(job_id, job_type, destination, payload, max_attempts,
-                                  make_interval(secs => ceil(extract(epoch from max_age))), key, run_at, null, null, group_name);
-    if outcome = 'CONFLICT' then
-        perform tailcar_enqueue_conflict(job_type, key);
-    end if;
+    job_id := written.job_id;
+    outcome := written.outcome;
 end
 $function$;

@@ -1,5 +1,5 @@
--- Enqueues one job in the caller's transaction. The outcome is CREATED, or KNOWN if a job of this type and key exists
--- already. If that job has another payload or destination, the function raises an error instead. A job without a key is
+-- Enqueues one job in the caller's transaction. The outcome is CREATED, or KNOWN if the request repeats an existing job of this
+-- type and key. If it differs from that job (see tailcar_difference), the function raises an error instead. A job without a key is
 -- always new.
 CREATE OR REPLACE FUNCTION tailcar_enqueue_job(
     job_type text,
@@ -14,19 +14,12 @@ CREATE OR REPLACE FUNCTION tailcar_enqueue_job(
 )
  RETURNS record
  LANGUAGE plpgsql
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    error constant text := tailcar_job_error(job_type, payload, destination, max_attempts, max_age);
+    written constant record := tailcar_outbox.tailcar_enqueue_one(
+        job_type, payload, key, destination, max_attempts, max_age, run_at, null, reports_conflict => false);
 begin
-    if error is not null then
-        raise invalid_parameter_value using message = error;
-    end if;
-    job_id := tailcar_id_of_key(job_type, key);
-    outcome := tailcar_write_rows(job_id, job_type, destination, payload, max_attempts,
-                                  make_interval(secs => ceil(extract(epoch from max_age))), key, run_at, null, null, null);
-    if outcome = 'CONFLICT' then
-        perform tailcar_enqueue_conflict(job_type, key);
-    end if;
+    job_id := written.job_id;
+    outcome := written.outcome;
 end
 $function$;

@@ -1,5 +1,5 @@
--- Like tailcar_enqueue_job, but a known key with another payload or destination is no error: the outcome is CONFLICT,
--- and nothing is written.
+-- Like tailcar_enqueue_job, but a request that differs from the job with its key is no error: the outcome is CONFLICT, and nothing
+-- is written.
 CREATE OR REPLACE FUNCTION tailcar_try_enqueue_job(
     job_type text,
     payload jsonb DEFAULT '{}'::jsonb,
@@ -13,16 +13,12 @@ CREATE OR REPLACE FUNCTION tailcar_try_enqueue_job(
 )
  RETURNS record
  LANGUAGE plpgsql
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    error constant text := tailcar_job_error(job_type, payload, destination, max_attempts, max_age);
+    written constant record := tailcar_outbox.tailcar_enqueue_one(
+        job_type, payload, key, destination, max_attempts, max_age, run_at, null, reports_conflict => true);
 begin
-    if error is not null then
-        raise invalid_parameter_value using message = error;
-    end if;
-    job_id := tailcar_id_of_key(job_type, key);
-    outcome := tailcar_write_rows(job_id, job_type, destination, payload, max_attempts,
-                                  make_interval(secs => ceil(extract(epoch from max_age))), key, run_at, null, null, null);
+    job_id := written.job_id;
+    outcome := written.outcome;
 end
 $function$;

@@ -30,7 +30,9 @@ AS $function$
 begin
     -- A job with a single attempt must not start twice. So its claim has to reach the disk, or a crash of the server could undo it.
     if alone and current_setting('synchronous_commit') = 'off' then
-        perform tailcar_flush_commit() from job where job_id = any(job_ids) and max_attempts = 1;
+        perform tailcar_flush_commit()
+           from job
+          where job_id = any(job_ids) and 1 in (max_attempts, (tailcar_declared_type(job_type)).max_attempts);
     end if;
 
     return query
@@ -39,13 +41,14 @@ begin
                row_number() over (partition by job_id, generation order by place) as turn
           from unnest(job_ids, generations) with ordinality as asked (job_id, generation, place)
     ), locked as (
-        select job_id, job_type, status, redrive_generation, attempt_count, max_attempts,
-               tailcar_needs(status, max_attempts - attempt_count, blocked_count, last_ending, payload_bytes) as needs,
-               case when group_name is not null and status in ('PENDING', 'RETRY') and ready_at is null
+        select job_id, job_type, status, redrive_generation, attempt_count, attempts as max_attempts, age as max_age,
+               tailcar_needs(status, attempts - attempt_count, blocked_count, last_ending, payload_bytes) as needs,
+               case when status in ('PENDING', 'RETRY') and ready_at is null
+                         and (group_name is not null or death is null and (select tailcar_limits_groups(queue)))
                          and tailcar_park_if_barred(job_id, queue, group_name) then tailcar_parked()
                     else next_attempt_at
                end as next_attempt_at,
-               lease_until, enqueued_at + max_age as expires_at,
+               lease_until, enqueued_at + age as expires_at,
                dataset, window_start, window_generation, payload_bytes, death
           from (select *
                   from job
@@ -53,8 +56,12 @@ begin
                    and destination = queue
                  order by job_id
                    for no key update skip locked) as job
+          left join tailcar_limits_from_type(job_type, attempt_count, job.max_attempts, job.max_age,
+                                             awaits_max_attempts, awaits_max_age) as typed on true
+         cross join lateral (select coalesce(typed.max_attempts, job.max_attempts), coalesce(typed.max_age, job.max_age))
+               as limits (attempts, age)
     ), answered as (
-        select asked.place, asked.job_id,
+        select asked.place, asked.job_id, locked.max_attempts, locked.max_age,
                case
                    when locked.job_id is null then
                        -- The job was not locked above. Either another transaction has locked it, or this destination has no such
@@ -98,7 +105,7 @@ begin
            and collection_window.window_start = locked.window_start
           left join lane on lane.destination = queue
     ), verdict as (
-        select distinct job_id, answer
+        select distinct job_id, answer, max_attempts, max_age
           from answered
          where answer in ('stale', 'expired', 'exhausted', 'won')
     ), in_outbox as materialized (
@@ -113,7 +120,9 @@ begin
                -- from the old version and checks its constraints, and only then repeats that with the version that was locked.
                -- The old version may have no attempt left, so `least` keeps the discarded first row from exceeding max_attempts
                -- and failing the statement.
-               attempt_count = least(attempt_count + (answer = 'won')::integer, max_attempts),
+               attempt_count = least(attempt_count + (answer = 'won')::integer, verdict.max_attempts),
+               max_attempts  = verdict.max_attempts,
+               max_age       = verdict.max_age,
                claimed_by    = case when answer = 'won' then tailcar_claim_token() end,
                lease_until   = case when answer = 'won' then now() + lease end,
                finished_at   = case when answer <> 'won' then now() end,

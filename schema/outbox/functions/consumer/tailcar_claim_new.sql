@@ -34,9 +34,11 @@ begin
                    or ((select generation
                           from collection_window
                          where (dataset, window_start) = (job.dataset, job.window_start)) > window_generation) is not true)
+              and (select true from tailcar_limits_from_type(job_type, attempt_count, max_attempts, max_age,
+                                                             awaits_max_attempts, awaits_max_age)) is null
               and not exists (select from lane where destination = queue and paused_until > now())
-              and case when group_name is not null and (select tailcar_may_bar(queue))
-                       then not tailcar_park_if_barred(job_id, destination, group_name)
+              and case when group_name is null then (select tailcar_limits_groups(queue)) is not true
+                       when (select tailcar_may_bar(queue)) then not tailcar_park_if_barred(job_id, destination, group_name)
                        else true
                   end
               for no key update skip locked))

@@ -35,7 +35,8 @@ begin
     select job.destination, attempt_count, job.max_attempts, redrive_generation, blocked_count, deferred_count,
            1 in (job.max_attempts, coalesce(declared_attempts, known.max_attempts)) as is_only_attempt,
            coalesce(declared_base, backoff_base, base) as backoff_base,
-           coalesce(declared_cap, backoff_cap, cap) as backoff_cap
+           -- With waits of up to an hour, tailcar_default_attempts last for a day.
+           coalesce(declared_cap, backoff_cap, '1 hour') as backoff_cap
       into held
       from job
       left join tailcar_job_type as known on known.job_type = job.job_type collate "C"

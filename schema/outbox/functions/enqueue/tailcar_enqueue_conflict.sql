@@ -1,13 +1,19 @@
--- Raises the error for a key that already belongs to a different job. This function's name must begin with
--- tailcar_enqueue. When a handler fails with this error, the Rust consumer finds that prefix in the error's context,
--- and so knows that a retry would not help (see JOB_WRITERS in shared/tailcar/src/job/bad_write.rs).
-CREATE OR REPLACE FUNCTION tailcar_enqueue_conflict(job_type text, key text)
+-- Raises the error for a request that differs from the job with its id. `job` names that job, and `difference` comes from
+-- tailcar_difference.
+--
+-- This function's name must begin with tailcar_enqueue. When a handler fails with this error, the consumer finds that prefix in the
+-- error's context, and so knows that a retry would not help (see JOB_WRITERS in shared/tailcar/src/job/bad_write.rs).
+CREATE OR REPLACE FUNCTION tailcar_enqueue_conflict(job text, difference text)
  RETURNS void
  LANGUAGE plpgsql
 AS $function$
 begin
-    raise unique_violation using message = pg_catalog.format(
-        'the %s job with the key %s already exists with another payload or destination',
-        pg_catalog.to_json(job_type), pg_catalog.to_json(left(key, 200)));
+    raise unique_violation using
+        message = job || case difference
+            when 'CANCELLED' then ' was cancelled: call tailcar_reschedule_job to restore it'
+            when 'TIME' then ' already exists for another time: call tailcar_reschedule_job to move it, or use another key'
+            else pg_catalog.format(' already exists with another %s: add the value that differs to its key', lower(difference))
+        end,
+        hint = 'To keep the existing job without an error, call tailcar_try_enqueue_job, or use ignore_conflict in a library.';
 end
 $function$;

@@ -37,7 +37,9 @@ AS $function$
           from unnest(array['ordering_key', 'trace_header', 'group']) as name
          where json_typeof(asked.job -> name) not in ('string', 'null')
         union all
-        select error from tailcar_group_error(asked.job ->> 'group') as error where error is not null
+        select error
+          from coalesce(tailcar_key_error(asked.job -> 'identity' ->> 'key'), tailcar_group_error(asked.job ->> 'group')) as error
+         where error is not null
         union all
         select name || ' is not a whole number between 1 and 999999999'
           from unnest(array['max_attempts', 'max_age_seconds']) as name

@@ -26,7 +26,7 @@ AS $function$
     select coalesce(job_id, tailcar_job_id(job_type, identity)), job_type, destination, payload,
            "window" ->> 'dataset', ("window" ->> 'start')::timestamptz, ("window" ->> 'generation')::integer,
            artifact ->> 'key', (artifact ->> 'offset')::bigint, (artifact ->> 'length')::bigint,
-           coalesce(max_attempts, 8), make_interval(secs => max_age_seconds), trace_header, ordering_key, place,
+           max_attempts, make_interval(secs => max_age_seconds), trace_header, ordering_key, place,
            left(coalesce(key, identity ->> 'key'), 256), run_at, "group"
       -- The jobs are parsed one by one to save memory. json_to_recordset would keep some kilobytes for each until it had read
       -- all.

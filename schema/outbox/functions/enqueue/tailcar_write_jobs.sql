@@ -1,7 +1,7 @@
 -- Calls tailcar_insert_jobs directly if the caller may insert into job, and otherwise through tailcar_insert_jobs_as_owner. If the
 -- caller may do neither, it raises an error that names the missing grant.
 CREATE OR REPLACE FUNCTION tailcar_write_jobs(jobs json)
- RETURNS TABLE(job_id text, outcome text)
+ RETURNS TABLE(job_id text, outcome text, difference text)
  LANGUAGE plpgsql
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$

@@ -6,12 +6,12 @@ CREATE OR REPLACE FUNCTION tailcar_write_request(request json, ignores_conflict 
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    outcome text;
+    outcome    text;
+    difference text;
 begin
-    select * into job_id, outcome from tailcar_write_jobs(request);
+    select * into job_id, outcome, difference from tailcar_write_jobs(request);
     if outcome = 'CONFLICT' and not ignores_conflict then
-        raise unique_violation using message = pg_catalog.format(
-            'job %s already exists with another payload or destination; put what differs into its key', job_id);
+        perform tailcar_enqueue_conflict('job ' || job_id, difference);
     end if;
     is_new := outcome = 'CREATED';
 end

@@ -1,6 +1,6 @@
--- Inserts one job with its event. Returns CREATED, KNOWN if the same job exists already, or CONFLICT if a job with this
--- id has other content. The caller validates the job and computes its id. A null destination or max_attempts gets its
--- default from the job type.
+-- Inserts one job with its event. Returns CREATED, KNOWN if the request repeats an existing job, or else what differs from that job
+-- (see tailcar_difference). The caller validates the job and computes its id. A null destination, max_attempts or max_age comes
+-- from the job type.
 --
 -- This function has no arguments for an artifact or for a window of collected data (see collection_window), so a job with either
 -- has to go through tailcar_write_jobs instead.
@@ -27,11 +27,13 @@ CREATE OR REPLACE FUNCTION tailcar_write_rows(
 AS $function$
 #variable_conflict use_variable
 declare
+    declared tailcar_job_type;
+    queue    text;
+    turns_in text;
+    moment   timestamptz;
     due_at   timestamptz;
     ready_at timestamptz;
     parked   timestamptz;
-    declared text;
-    attempts integer;
     bytes    integer;
 begin
     if group_name is null and not has_any_column_privilege('job'::regclass, 'insert') then
@@ -51,48 +53,37 @@ begin
         -- tailcar_write_job_as_owner may not be allowed to call tailcar_due_at itself.
         due_at := tailcar_due_at(run_at);
     end if;
-    if group_name is not null then
+    if destination is null or max_attempts is null or max_age is null then
+        declared := tailcar_declared_type(job_type);
+    end if;
+    queue := coalesce(destination, declared.destination, job_type);
+    if group_name is not null or tailcar_limits_groups(queue) then
+        turns_in := coalesce(group_name, '');
         ready_at := coalesce(due_at, now());
         parked := tailcar_parked();
     end if;
 
-    if destination is null or max_attempts is null then
-        -- A writer that was granted access table by table may not be allowed to read tailcar_job_type, but must still be able to
-        -- enqueue.
-        if has_table_privilege('tailcar_job_type'::regclass, 'select') then
-            select case when destination is null then known.destination end, known.max_attempts into declared, attempts
-              from tailcar_job_type as known
-             where known.job_type = job_type collate "C";
-        end if;
-        destination := coalesce(destination, declared, job_type);
-        -- The job type can raise the default of 8 attempts but not lower it, and its max_age is not applied. So a job never dies
-        -- sooner just because its type is registered.
-        max_attempts := coalesce(max_attempts, greatest(attempts, 8));
-    end if;
-
-    insert into job (job_id, job_type, destination, payload, max_attempts, max_age, trace_header,
-                     job_key, enqueued_at, next_attempt_at, group_name, ready_at, payload_bytes)
-    values (job_id, job_type, destination, payload, max_attempts, max_age, trace_header,
-            left(key, 256), coalesce(due_at, clock_timestamp()), coalesce(parked, due_at, now()), group_name, ready_at,
-            case when bytes > 131072 then bytes end)
+    moment := clock_timestamp();
+    insert into job (job_id, job_type, destination, payload, max_attempts, max_age, awaits_max_attempts, awaits_max_age,
+                     trace_header, job_key, enqueued_at, requested_at, requested_delay, next_attempt_at, group_name, ready_at,
+                     payload_bytes)
+    values (job_id, job_type, queue, payload,
+            coalesce(max_attempts, declared.max_attempts, tailcar_default_attempts()), coalesce(max_age, declared.max_age),
+            max_attempts is null and declared.job_type is null, max_age is null and declared.job_type is null,
+            trace_header, left(key, 256), coalesce(due_at, moment), coalesce(due_at, moment), due_at - moment,
+            coalesce(parked, due_at, now()), turns_in, ready_at, case when bytes > 131072 then bytes end)
         on conflict on constraint job_pkey do nothing;
     if not found then
-        -- Compare the request with the existing job of the same id. If that job is gone, it had finished long ago and the janitor
-        -- has just deleted it, so the outcome is KNOWN. The comparisons name their collation, since the variables inherit that of
-        -- the caller's arguments, which may come from any column.
-        perform from job
-          where job.job_id = job_id collate "C"
-            and ((job.job_type, job.payload) <> (job_type collate "C", payload)
-                 -- A destination that was taken from the job type is not compared, since the type may have had another one when
-                 -- the job was first enqueued.
-                 or job.destination <> destination collate "C" and declared is null
-                 or job.dataset is not null);
-        return case when found then 'CONFLICT' else 'KNOWN' end;
+        -- A destination that was taken from the job type is not compared, since the type may have had another one when the job was
+        -- first enqueued.
+        return coalesce(tailcar_difference(job_id, job_type, case when declared.job_type is null then queue else destination end,
+                                           payload, group_name, due_at),
+                        'KNOWN');
     end if;
 
     insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body,
                               ordering_key, trace_header, created_at, next_attempt_at)
-    values (tailcar_event_id(job_type, job_id, 0), job_id, job_type, destination, 0, tailcar_message(1, job_type, job_id, 0),
+    values (tailcar_event_id(job_type, job_id, 0), job_id, job_type, queue, 0, tailcar_message(1, job_type, job_id, 0),
             ordering_key, trace_header, coalesce(due_at, now()), coalesce(parked, due_at, now()));
     return 'CREATED';
 end

@@ -2,7 +2,7 @@
 -- the job. Nobody misses a stale job, so it gets no failure job and fires no alarm.
 --
 -- A job is superseded if the data that it works on (its row in collection_window) has been corrected since it was
--- enqueued. It is also superseded if its destination is debounced (the limit `latest`, which sets `quiet`), and a later
+-- enqueued. It is also superseded if its type is debounced (the limit `latest`, which sets `replaces`), and a later
 -- job of the same type and group is waiting.
 CREATE OR REPLACE FUNCTION tailcar_expiry_reason(overdue job)
  RETURNS text
@@ -16,7 +16,7 @@ begin
     end if;
     if not found and overdue.group_name <> '' then
         perform from tailcar_turn
-          where (select quiet is not null from tailcar_limit where destination = overdue.destination)
+          where (select overdue.job_type collate "C" = any(replaces) from tailcar_limit where destination = overdue.destination)
             and (destination, state, group_name) = (overdue.destination, 'waiting', overdue.group_name)
             and place > (select place from tailcar_turn where job_id = overdue.job_id)
             and job_type = overdue.job_type collate "C"

@@ -15,7 +15,8 @@ begin
     -- not parked, in order to park them. A job that is parked already only needs a note, which makes tailcar_admit evaluate its
     -- group. So one such job stands for all those with the same group and enqueued_at.
     with oldest as materialized (
-        select job_id, enqueued_at, group_name, ready_at is not null as is_parked
+        select job_id, enqueued_at, tailcar_turn_group(coalesce(group_name, ''), death) as group_name,
+               ready_at is not null as is_parked
           from job
          where finished_at is null
            and destination = rule.destination
@@ -24,7 +25,7 @@ begin
          order by enqueued_at
          fetch first (select most) rows with ties
     ), asked as (
-        select * from oldest where not is_parked and (rule.rate is not null or rule.is_limited and group_name is not null)
+        select * from oldest where not is_parked and (rule.rate is not null or rule.is_limited and group_name <> '')
          union all
         select min(job_id), enqueued_at, group_name, true from oldest where is_parked group by enqueued_at, group_name
          order by enqueued_at, job_id

@@ -53,13 +53,15 @@ begin
                            limit 1)
                end as held_by
           from (select name, marks[number] as mark from unnest(names) with ordinality as asked (name, number) offset 0) as asked
+          -- Jobs without a group may be about anything, so none of them replaces another.
+         cross join lateral (select rule.quiet is not null and name not in ('', tailcar_no_group())) as kind (is_debounced)
           -- A group is paused by a turn in the state pausing, but only until that turn's wake_at. The state alone is not enough:
           -- tailcar_wake, which changes it, skips locked jobs, so a lock on the job would prolong the pause.
           left join lateral (select job_id, wake_at
                                from tailcar_turns(queue, name, 'pausing', (mark).pausing)
                               where (wake_at > moment) is true
                               limit 1) as pause on true
-          -- Jobs without a group wait only for the rate of their destination.
+          -- Failure jobs, whose group has no name, wait only for the rate of their destination.
          cross join lateral (select case when name <> '' then rule.concurrency - count(*)::integer end as free,
                                     min(job_id) as job_id
                                from tailcar_turns(queue, name, 'admitted', (mark).admitted)
@@ -68,20 +70,25 @@ begin
                              select array_agg(job_id) as job_ids, min(place) as place, null::timestamptz as quiet_at
                                from (select job_id, place
                                        from tailcar_turns(queue, name, 'waiting', (mark).waiting)
-                                      where (rule.quiet is null or name = '') and (running.free <= 0) is not true
+                                      where not is_debounced and (running.free <= 0) is not true
                                       limit greatest(least(most, running.free), 0) + 1) as first
                              having count(*) > 0
                               union all
                              select array[(select job_id
                                              from tailcar_turn
-                                            where (destination, state, group_name, place) = (queue, 'waiting', name, newest))],
-                                    newest, quiet_at
-                               from (select max(place), least(max(enqueued_at) + rule.quiet, min(enqueued_at) + rule.at_most)
+                                            where (destination, state, group_name, place) = (queue, 'waiting', name, chosen))],
+                                    chosen, quiet_at
+                               -- The jobs of a type that the limit does not replace all run, the oldest first.
+                               from (select case when job_type = any(rule.replaces) then max(place) else min(place) end,
+                                            case when job_type = any(rule.replaces)
+                                                 then least(max(enqueued_at) + rule.quiet, min(enqueued_at) + rule.at_most)
+                                                 else least(min(enqueued_at), moment)
+                                            end
                                        from tailcar_turns(queue, name, 'waiting', (mark).waiting)
-                                      where rule.quiet is not null and name <> '' and (running.free <= 0) is not true
+                                      where is_debounced and (running.free <= 0) is not true
                                       group by job_type
                                       order by 2, 1
-                                      limit 1) as of_type (newest, quiet_at)) as next on true
+                                      limit 1) as of_type (chosen, quiet_at)) as next on true
     loop
         name := facts.name;
         due_at := facts.due_at;

@@ -1,7 +1,7 @@
--- Implements the limit `latest`, under which only the newest job of each type in a group runs. `newest` is that job's id. The
--- function marks the group's earlier waiting and retrying jobs of the same type as STALE. It returns true if none of them is
--- left, so that the newest job may be admitted.
-CREATE OR REPLACE FUNCTION tailcar_merge(newest text, moment timestamp with time zone)
+-- Implements the limit `latest`, under which only the newest job of each of job_types in a group runs. `newest` is that job's id.
+-- The function marks the group's earlier waiting and retrying jobs of the same type as STALE. It returns true if none of them is
+-- left, so that the newest job may be admitted. A job of any other type replaces nothing.
+CREATE OR REPLACE FUNCTION tailcar_merge(newest text, job_types text[], moment timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
 AS $function$
@@ -33,7 +33,7 @@ begin
                                            and job_type = turn.job_type
                                          order by place desc
                                          limit most) as earlier
-                    where turn.job_id = newest);
+                    where turn.job_id = newest and turn.job_type = any(job_types));
     update job
        set status = 'DEAD', dead_reason = 'STALE', finished_at = clock_timestamp(), last_error = 'replaced by job ' || newest
      where ctid = any(array(

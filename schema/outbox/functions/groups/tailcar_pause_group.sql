@@ -1,4 +1,5 @@
--- Snoozes a job as tailcar_give_back does, and keeps the other jobs of its group from starting until it is due again.
+-- Snoozes a job as tailcar_give_back does, and keeps the other jobs of its group from starting until it is due again. A job
+-- without a group waits alone, since the others need not call the same service.
 CREATE OR REPLACE FUNCTION tailcar_pause_group(
     id text,
     holder uuid,
@@ -18,7 +19,7 @@ AS $function$
 declare
     turn tailcar_turn;
 begin
-    select * into turn from tailcar_turn where job_id = id and group_name <> '';
+    select * into turn from tailcar_turn where job_id = id and group_name not in ('', tailcar_no_group());
     if found then
         set constraints job_lines_up immediate;
     end if;

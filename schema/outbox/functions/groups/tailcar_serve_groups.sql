@@ -58,8 +58,8 @@ begin
             else
                 seen.look_at := least(seen.look_at, seen.due_at);
             end if;
-            if seen.job_ids is not null and rule.quiet is not null and seen.name <> '' then
-                if not tailcar_merge(seen.job_ids[1], moment) then
+            if seen.job_ids is not null and rule.quiet is not null and seen.name not in ('', tailcar_no_group()) then
+                if not tailcar_merge(seen.job_ids[1], rule.replaces, moment) then
                     times := times || again;
                     continue;
                 end if;

@@ -35,9 +35,9 @@ AS $function$
 
     with written as (
         insert into tailcar_limit as known (destination, concurrency, in_order, quiet, at_most, group_rate, group_period, rate,
-                                            period, digest, held_until, applied_until)
+                                            period, replaces, digest, held_until, applied_until)
         select new.destination, new.concurrency, new.in_order, new.quiet, new.at_most, new.group_rate, new.group_period, new.rate,
-               new.period, new.digest, held.held_until,
+               new.period, new.replaces, new.digest, held.held_until,
                -- A new row without any limit is marked as fully applied, so that tailcar_apply_limit need not read the
                -- destination's jobs.
                case when coalesce(new.concurrency, new.group_rate, new.rate) is null then timestamptz 'infinity' else '-infinity' end
@@ -51,9 +51,10 @@ AS $function$
                 or old.held_until not between held.held_until - slack and held.held_until + slack)
          order by 1
             on conflict (destination) do update
-           set (concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest, held_until)
+           set (concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, replaces, digest, held_until)
                    = (excluded.concurrency, excluded.in_order, excluded.quiet, excluded.at_most, excluded.group_rate,
-                      excluded.group_period, excluded.rate, excluded.period, excluded.digest, excluded.held_until),
+                      excluded.group_period, excluded.rate, excluded.period, excluded.replaces, excluded.digest,
+                      excluded.held_until),
                is_provisional = false,
                applied_until = case when known.digest = excluded.digest then known.applied_until else '-infinity' end
         returning destination, digest, is_limited

@@ -32,6 +32,7 @@ declare
     moved_to text;
     run_at   timestamptz;
     rule     tailcar_limit;
+    is_debounced boolean;
     outcome  text;
     key      text;
     copy_id  text;
@@ -65,7 +66,8 @@ begin
        and original.destination not in (select destination from tailcar_held_destinations() where held_until > now()
                                         union all
                                         select destination from tailcar_limit where held_until > now());
-    select * into rule from tailcar_limit where destination = coalesce(moved_to, original.destination) and original.group_name <> '';
+    select * into rule from tailcar_limit where destination = coalesce(moved_to, original.destination) and original.death is null;
+    is_debounced := (original.group_name <> '' and original.job_type collate "C" = any(rule.replaces)) is true;
     run_at := case when original.enqueued_at > clock_timestamp() then original.enqueued_at end;
     version := tailcar_job_version(original.created_at, original.redrive_generation);
     outcome := case
@@ -103,10 +105,10 @@ begin
                (dataset, window_start, window_generation) = (original.dataset, original.window_start, original.window_generation),
                death = original.death
          where job_id = copy_id collate "C" and num_nonnulls(original.artifact_key, original.dataset, original.death) > 0;
-        -- In a debounced destination (the limit `latest`), a group's newest job replaces the older ones. A copy of old
+        -- For a debounced type (the limit `latest`), a group's newest job replaces the older ones. A copy of old
         -- work must not replace a newer job. So the copy's turn gets a negative place, which puts it before every job
         -- that was enqueued normally. tailcar_line_up keeps that place.
-        if rule.quiet is not null then
+        if is_debounced then
             insert into tailcar_turn (job_id, destination, group_name, job_type, place, state, enqueued_at)
             values (copy_id, rule.destination, original.group_name, original.job_type, preview - (1::bigint << 62), 'waiting', now());
         end if;
@@ -124,7 +126,7 @@ begin
         'state', tailcar_state(original.status, original.enqueued_at, original.dead_reason, original.dismissed_at),
         'awaits_operator', original.dead_reason <> 'STALE' and original.dismissed_at is null,
         'is_in_order', rule.in_order,
-        'is_latest_only', rule.quiet is not null));
+        'is_latest_only', is_debounced));
     insert into operator_action as recorded (action, who, why, selection, dry_run, result)
     values ('COPY', who, why,
             case when preview is null then jsonb_build_object('job_ids', array[id], 'version', version, 'payload_sha256', digest,

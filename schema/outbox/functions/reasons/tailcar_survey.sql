@@ -55,13 +55,14 @@ begin
                        case when deferred_count > 0 and ending <> 'snoozed'
                             then (select min(failed_at) from job_failure where job_id = due.job_id and failed_at >= enqueued_at)
                        end) as since,
-                   is_ordered and group_name <> '' and ending is not null
+                   is_ordered and turn_group <> '' and ending is not null
                    and (select true
                           from tailcar_turn
-                         where destination = queue collate "C" and state = 'waiting' and group_name = due.group_name
+                         where destination = queue collate "C" and state = 'waiting' and group_name = turn_group
                          limit 1) as holds_group
               from (select job_id, job_type, group_name, attempt_count, blocked_count, deferred_count, claimed_by, lease_until,
                            enqueued_at, ready_at, unrunnable_since, coalesce(ready_at, next_attempt_at) as next_at,
+                           tailcar_turn_group(group_name, death) as turn_group,
                            tailcar_last_ending(last_ending, last_error, blocked_count) as ending
                       from job
                      where finished_at is null and destination = queue collate "C" and enqueued_at <= now()

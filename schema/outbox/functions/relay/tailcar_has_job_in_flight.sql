@@ -5,7 +5,7 @@
 -- until after `horizon`. Only running jobs count then.
 --
 -- is_for_workers says that workers run the destination's jobs. A worker wakes the relay itself for its follow-up jobs
--- and retries, so a worker's job counts only if it is in a group.
+-- and retries, so a worker's job counts only if it is in a group, or shares a group's limit.
 CREATE OR REPLACE FUNCTION tailcar_has_job_in_flight(queue text, is_for_workers boolean, is_open boolean, horizon timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -14,7 +14,8 @@ AS $function$
 begin
     if is_open and (select true
                       from tailcar_turn
-                     where destination = queue and state = 'admitted' and (group_name <> '' or not is_for_workers)
+                     where destination = queue and state = 'admitted'
+                       and (group_name not in ('', tailcar_no_group()) or not is_for_workers or (select tailcar_limits_groups(queue)))
                      order by group_name, place
                      limit 1) then
         return true;

@@ -158,11 +158,11 @@ impl<D: Documents> Handler for NewsHandler<D> {
         let explain = self.config.limits(EXPLAIN);
         if job.payload.is_bulk {
             let jobs = affected.iter().map(|(subject, interval)| subject.bulk_job(*interval, &explain));
-            tailcar::enqueue_all(tx, jobs.collect::<Vec<_>>()).await?;
+            enqueue_all(tx, jobs.collect::<Vec<_>>()).await?;
         } else {
             let jobs =
                 affected.keys().map(|subject| subject.revision_job(job.id(), &explain, job.trace_header()));
-            enqueue_all(tx, &jobs.collect::<Vec<_>>()).await?;
+            enqueue_all(tx, jobs.collect::<Vec<_>>()).await?;
         }
         info!(findings = findings.len(), ?head, "read the revision");
         Ok(())

@@ -51,7 +51,7 @@ pub(crate) async fn reread(db: &PgPool, config: &Config, since: DateTime<Utc>) -
     for (item, findings) in stored(&mut tx, since, further).await? {
         jobs.extend(add(&mut tx, config, item, findings).await?);
     }
-    enqueue_all(&mut tx, &jobs.into_values().collect::<Vec<_>>()).await?;
+    enqueue_all(&mut tx, jobs.into_values()).await?;
     Ok(tx.commit().fault_point("news::reread::commit").await?)
 }
 

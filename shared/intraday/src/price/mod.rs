@@ -83,7 +83,7 @@ impl Handler for PriceHandler {
                 ..NewJob::new(&self.job_type(), identity, json!({}))
             });
         }
-        enqueue_all(tx, &jobs).await
+        enqueue_all(tx, jobs).await
     }
 }
 

@@ -168,7 +168,7 @@ pub fn advice(reason: &str, error: Option<&str>) -> &'static str {
              or correct the writer and dismiss."
         }
         "JOB_CONFLICT" => {
-            "Its handler enqueued a job whose key already exists with different content. Correct the handler, then redrive."
+            "Its handler enqueued a job that differs from the existing job with its key. Correct the handler, then redrive."
         }
         "TIMEOUT" => {
             "Its type states no timeout, and its handler ran past the worker's default. If it is a long job, state a timeout. \

@@ -23,7 +23,7 @@ pub struct Blocked {
 
 pub struct Group {
     pub destination: String,
-    /// The group's name. It is empty for the jobs without a group.
+    /// The group's name. It is `NO_GROUP` for the jobs without a group, and empty for failure jobs.
     pub name: String,
     /// How many of the group's jobs wait, up to [`COUNT_MAX`].
     pub waiting: i64,

@@ -31,6 +31,9 @@ pub struct Declaration {
     group_period: Option<String>,
     rate: Option<u32>,
     period: Option<String>,
+    // Leaving this out keeps the digests of the other limits as earlier releases stored them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replaces: Option<Vec<&'static str>>,
     pub(super) digest: String,
     #[serde(skip)]
     limits: Limits,
@@ -38,23 +41,31 @@ pub struct Declaration {
 
 impl Declaration {
     pub fn new(destination: &str, limits: Limits) -> Self {
+        Self::with_job_types(destination, limits, &[])
+    }
+
+    /// A `latest` limit that names no job types replaces `job_types`.
+    pub fn with_job_types(destination: &str, limits: Limits, job_types: &[&'static str]) -> Self {
         let Limits { turns, group_rate, destination_rate } = limits;
         let (concurrency, latest) = match turns {
             None => (None, None),
             Some(Turns::Concurrency(jobs)) => (Some(jobs), None),
             Some(Turns::InOrder) => (Some(1), None),
-            Some(Turns::Latest { quiet, at_most }) => (Some(1), Some((quiet, at_most))),
+            Some(Turns::Latest { quiet, at_most, replaces }) => {
+                (Some(1), Some((quiet, at_most, if replaces.is_empty() { job_types } else { replaces })))
+            }
         };
         let declaration = Self {
             destination: destination.to_owned(),
             concurrency,
             in_order: turns == Some(Turns::InOrder),
-            quiet: latest.map(|(quiet, _)| interval_text(quiet)),
-            at_most: latest.map(|(_, at_most)| interval_text(at_most)),
+            quiet: latest.map(|(quiet, ..)| interval_text(quiet)),
+            at_most: latest.map(|(_, at_most, _)| interval_text(at_most)),
             group_rate: group_rate.map(|rate| rate.jobs),
             group_period: group_rate.map(|rate| interval_text(rate.period)),
             rate: destination_rate.map(|rate| rate.jobs),
             period: destination_rate.map(|rate| interval_text(rate.period)),
+            replaces: latest.map(|(.., replaces)| replaces.to_vec()),
             digest: String::new(),
             limits,
         };
@@ -64,7 +75,7 @@ impl Declaration {
     pub(super) fn log(&self) {
         let Limits { turns, group_rate, destination_rate } = self.limits;
         let latest = match turns {
-            Some(Turns::Latest { quiet, at_most }) => Some(format!("{quiet:?}, at most {at_most:?}")),
+            Some(Turns::Latest { quiet, at_most, .. }) => Some(format!("{quiet:?}, at most {at_most:?}")),
             _ => None,
         };
         let [group_rate, destination_rate] = [group_rate, destination_rate]
@@ -74,6 +85,7 @@ impl Declaration {
             concurrency,
             in_order,
             latest,
+            replaces = self.replaces.as_ref().map(|names| names.join(", ")),
             group_rate,
             destination_rate,
             "the limits of {destination} have changed"
@@ -89,19 +101,21 @@ pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) 
         -- limits::write
         with written as (
             insert into tailcar_outbox.tailcar_limit as known
-                   (destination, concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest,
+                   (destination, concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, replaces, digest,
                     held_until, is_provisional, applied_until)
             select *, now() + $2::interval, true,
                    -- Where there was no limit and is none, no job has to be looked at.
                    case when coalesce(concurrency, group_rate, rate) is null then timestamptz 'infinity' else '-infinity' end
               from jsonb_to_recordset($1) as (destination text, concurrency integer, in_order boolean, quiet interval,
                                               at_most interval, group_rate integer, group_period interval, rate integer,
-                                              period interval, digest text)
+                                              period interval, replaces text[], digest text)
              order by destination
                 on conflict (destination) do update
-               set (concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, digest, held_until)
+               set (concurrency, in_order, quiet, at_most, group_rate, group_period, rate, period, replaces, digest,
+                    held_until)
                        = (excluded.concurrency, excluded.in_order, excluded.quiet, excluded.at_most, excluded.group_rate,
-                          excluded.group_period, excluded.rate, excluded.period, excluded.digest, excluded.held_until),
+                          excluded.group_period, excluded.rate, excluded.period, excluded.replaces, excluded.digest,
+                          excluded.held_until),
                    is_provisional = true,
                    applied_until = '-infinity'
              where not known.is_limited and known.digest <> excluded.digest

@@ -36,7 +36,7 @@ impl Cancellation {
 
 /// Cancels a job, provided that `tx` commits. If the job is being completed at the same time, only the first of the two succeeds.
 ///
-/// The job keeps its key, so enqueuing that key again does nothing; [`reschedule`](super::reschedule()) brings the job back.
+/// The job keeps its key, so enqueuing that key again is a conflict; [`reschedule`](super::reschedule()) brings the job back.
 /// [`Payload::cancel`](super::Payload::cancel) finds the job by its key instead of its id.
 ///
 /// The job's row stays locked until `tx` ends. Change your own rows first and cancel afterwards: a handler's transaction locks

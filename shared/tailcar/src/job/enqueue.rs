@@ -22,7 +22,7 @@ use serde_json::Value;
 use sqlx::PgConnection;
 
 use super::write::{Row, write};
-use super::{Identity, JobId, JobType, WindowRef};
+use super::{Conflict, Identity, JobId, JobType, WindowRef};
 use crate::Error;
 
 /// The largest size of a payload in bytes, as compact JSON. It is 1 MiB, the same as the limit of an SQS message.
@@ -62,7 +62,8 @@ pub struct NewJob {
     pub window: Option<WindowRef>,
     /// How many attempts the job gets before it is given up. It must be at least 1.
     pub max_attempts: i32,
-    /// The age after which the job becomes DEAD(`EXPIRED`) instead of running. It is rounded down to microseconds.
+    /// The age after which the job becomes DEAD(`EXPIRED`) instead of running. It is rounded down to microseconds. With
+    /// `None`, the job gets the `max_age` that the running pipeline declares for its type, if any.
     pub max_age: Option<Duration>,
     /// The job's tenant, which is sent as the SQS message group. SQS then does not let one tenant's backlog delay the others.
     /// Despite its name, this key guarantees no order.
@@ -130,19 +131,9 @@ pub enum Enqueued {
     Created,
     /// The same job exists already; nothing was done.
     Known,
-    /// A job with this id but other content exists, so nothing was done. That is a bug of the caller, and [`enqueue_one`] returns
-    /// an error for it.
+    /// A job with this id exists and [differs](crate::Difference) from the request, so nothing was done. [`enqueue_one`] returns an
+    /// error for it.
     Conflict,
-}
-
-impl Enqueued {
-    pub(super) fn parse(outcome: &str) -> Self {
-        match outcome {
-            "CREATED" => Self::Created,
-            "KNOWN" => Self::Known,
-            _ => Self::Conflict,
-        }
-    }
 }
 
 /// Enqueues `jobs`, and returns the outcome of each, in the same order. Up to 2,000 jobs take one round trip.
@@ -150,8 +141,7 @@ impl Enqueued {
 /// This is the low-level call. For jobs with a [`Payload`](crate::Payload), use [`enqueue_all`](crate::enqueue_all).
 ///
 /// Rows are inserted in the order of their ids, so that overlapping calls do not deadlock. If another transaction is inserting
-/// the same job, the call waits for it. Two jobs conflict when they have the same id but differ in `job_type`, `destination`,
-/// `payload` or `window`.
+/// the same job, the call waits for it.
 ///
 /// A conflict is no error here, so that the other jobs are still enqueued: check for [`Enqueued::Conflict`].
 ///
@@ -161,7 +151,8 @@ impl Enqueued {
 /// after any of them.
 pub async fn enqueue(tx: &mut PgConnection, jobs: &[NewJob]) -> Result<Vec<Enqueued>, Error> {
     let rows = jobs.iter().map(|job| Row::new(job.id(), job)).collect::<Result<Vec<_>, _>>()?;
-    write(tx, &rows).await
+    let outcomes = write(tx, &rows).await?;
+    Ok(outcomes.into_iter().map(|written| written.unwrap_or(Enqueued::Conflict)).collect())
 }
 
 /// Enqueues one [`NewJob`]. For a job with a [`Payload`](crate::Payload), use [`JobRequest::enqueue`](crate::JobRequest::enqueue).
@@ -197,12 +188,9 @@ pub async fn enqueue(tx: &mut PgConnection, jobs: &[NewJob]) -> Result<Vec<Enque
 ///
 /// # Errors
 ///
-/// [`Error::Conflict`] if the job exists with other content, and the errors of [`enqueue`]. Roll the transaction back after any
+/// [`Error::Conflict`] if the job exists and differs from the request, and the errors of [`enqueue`]. Roll the transaction back after any
 /// of them.
 pub async fn enqueue_one(tx: &mut PgConnection, job: &NewJob) -> Result<Enqueued, Error> {
-    match enqueue(tx, std::slice::from_ref(job)).await?.first() {
-        Some(Enqueued::Conflict) => Err(Error::Conflict(job.id())),
-        Some(outcome) => Ok(*outcome),
-        None => Err(Error::Database(sqlx::Error::RowNotFound)),
-    }
+    let written = write(tx, &[Row::new(job.id(), job)?]).await?.pop().ok_or(sqlx::Error::RowNotFound)?;
+    written.map_err(|difference| Error::Conflict(Conflict { id: job.id(), difference }))
 }

@@ -10,7 +10,7 @@ use sqlx::error::DatabaseError;
 use sqlx::migrate::MigrateError;
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 
-use super::{JobId, bad_write};
+use super::{Conflict, JobId, bad_write};
 
 const NO_MIGRATION: &str = "none";
 
@@ -25,13 +25,12 @@ pub enum Error {
     /// The transaction wanted to refer to an uploaded S3 object (an artifact), but the cleanup of unused objects (the sweeper)
     /// had already taken it for deletion, or its key has no row. Write the object again under a new key.
     ArtifactReclaimed,
-    /// A job with this id exists already, with another type, destination, payload or window. That is a bug of the caller. Roll
-    /// the transaction back.
-    Conflict(JobId),
+    /// A job with this key or identity exists already, and the request differs from it. Roll the transaction back.
+    Conflict(Conflict),
     /// The job is invalid. That is a bug of the caller, and no statement was sent.
     ///
     /// Either the payload is not a JSON object, is longer than [`PAYLOAD_BYTES_MAX`](crate::job::PAYLOAD_BYTES_MAX) or would not
-    /// reach its handler unchanged, or the name of the job's group is invalid.
+    /// reach its handler unchanged, or the job's key or the name of its group is invalid.
     Payload(InvalidJob),
     /// SQS would not accept the integration event, or its id was published before with other content. That is a bug of the
     /// caller, and nothing was written.
@@ -67,11 +66,7 @@ impl fmt::Display for Error {
         match self {
             Self::Database(_) => f.write_str("a database statement failed"),
             Self::ArtifactReclaimed => f.write_str("the sweeper has reclaimed the artifact"),
-            Self::Conflict(id) => write!(
-                f,
-                "job {id} already exists with a different type, destination, payload or window; add the value that differs to its \
-                 key or identity"
-            ),
+            Self::Conflict(conflict) => fmt::Display::fmt(conflict, f),
             Self::Payload(InvalidJob { id, reason }) => write!(f, "cannot enqueue job {id}: {reason}"),
             Self::Event(_) => f.write_str("cannot publish the event"),
             Self::Migration(_) => f.write_str("failed to apply migrations"),

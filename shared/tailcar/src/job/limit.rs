@@ -7,6 +7,9 @@ use super::payload::Refusal;
 
 /// The most characters in a group's name.
 const NAME_MAX: usize = 256;
+/// The name under which the console shows the group that the jobs without a group form. It is that of `tailcar_no_group`.
+#[cfg(feature = "_engine")]
+pub(crate) const NO_GROUP: &str = "(no group)";
 /// The shortest period of a rate. The database counts the jobs that it has allowed to start in buckets of a fiftieth of the
 /// period, and its times are only exact to a microsecond.
 const PERIOD_MIN: Duration = Duration::from_millis(1);
@@ -16,8 +19,8 @@ const JOBS_MAX: u32 = 999_999_999;
 /// A limit on the concurrency, the order or the rate of a destination's jobs. Pass it to `Pipeline::limit`.
 ///
 /// Every limit except [`destination_rate`](Self::destination_rate) applies to each [group](crate::JobRequest::group) separately,
-/// and does not affect jobs without a group. A job that a limit does not yet allow to start stays in the database, and uses no
-/// attempt.
+/// and the jobs without a group count as one group. A job that a limit does not yet allow to start stays in the database, and uses
+/// no attempt.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -42,7 +45,12 @@ enum Rule {
 pub(crate) enum Turns {
     Concurrency(u32),
     InOrder,
-    Latest { quiet: Duration, at_most: Duration },
+    /// `replaces` is empty unless the limit names its job types.
+    Latest {
+        quiet: Duration,
+        at_most: Duration,
+        replaces: &'static [&'static str],
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +65,7 @@ impl Limit {
         Self(Rule::Turns(Turns::Concurrency(jobs)))
     }
 
-    /// Runs the jobs of each group one after the other, in the order in which they were enqueued.
+    /// Runs the jobs of each group one after the other, in the order in which they were committed.
     ///
     /// A job that is waiting for a retry holds back the later jobs of its group. So does a dead job, until it is cancelled, or an
     /// operator runs it again (a redrive) or accepts its death (a dismissal).
@@ -70,9 +78,31 @@ impl Limit {
     /// The newest job becomes due when no further job has been enqueued for `quiet`, or `at_most` after the first was enqueued,
     /// whichever comes first.
     ///
-    /// A group runs one job at a time. A job that is enqueued during a run causes another run afterwards.
+    /// A group runs one job at a time. A job that is enqueued during a run causes another run afterwards. Jobs without a group
+    /// never replace each other.
+    ///
+    /// If the destination has several job types, name the debounced ones with [`replaces`](Self::replaces).
     pub const fn latest(quiet: Duration, at_most: Duration) -> Self {
-        Self(Rule::Turns(Turns::Latest { quiet, at_most }))
+        Self(Rule::Turns(Turns::Latest { quiet, at_most, replaces: &[] }))
+    }
+
+    /// Names the job types that a [`latest`](Self::latest) limit debounces. Every job of the destination's other types runs.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use tailcar::Limit;
+    /// let limit = Limit::latest(Duration::from_secs(10), Duration::from_mins(2)).replaces(&["reindex"]);
+    /// ```
+    ///
+    /// # Panics
+    ///
+    /// If this is another kind of limit, or `job_types` is empty.
+    pub const fn replaces(self, job_types: &'static [&'static str]) -> Self {
+        assert!(!job_types.is_empty(), "`replaces` requires at least one job type");
+        let Rule::Turns(Turns::Latest { quiet, at_most, .. }) = self.0 else {
+            panic!("only a `latest` limit replaces jobs");
+        };
+        Self(Rule::Turns(Turns::Latest { quiet, at_most, replaces: job_types }))
     }
 
     /// Lets each group start at most `jobs` attempts in any span of `period`.
@@ -100,7 +130,7 @@ impl Limit {
             {
                 Err("its period must be between one millisecond and one year")
             }
-            Rule::Turns(Turns::Latest { quiet, at_most }) if quiet > at_most || at_most > TIME_MAX => {
+            Rule::Turns(Turns::Latest { quiet, at_most, .. }) if quiet > at_most || at_most > TIME_MAX => {
                 Err("at_most must be between the quiet time and one year")
             }
             _ => Ok(()),

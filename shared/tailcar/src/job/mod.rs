@@ -21,6 +21,7 @@
 pub mod backoff;
 pub(crate) mod bad_write;
 mod cancel;
+mod conflict;
 mod death;
 pub mod enqueue;
 pub mod error;
@@ -46,6 +47,7 @@ pub(crate) mod write;
 
 pub use backoff::Backoff;
 pub use cancel::{Cancellation, cancel};
+pub use conflict::{Conflict, Difference};
 pub use death::Death;
 pub use enqueue::{Enqueued, NewJob, PAYLOAD_BYTES_MAX, Part, enqueue, enqueue_one};
 pub use error::{Error, InvalidJob, is_obstacle};

@@ -10,7 +10,9 @@ use sqlx::{PgConnection, PgExecutor};
 
 use super::payload::{self, Refusal};
 use super::write::{Row, json, write};
-use super::{Cancellation, Enqueued, Error, Identity, JobId, JobState, JobType, NewJob, Rescheduling};
+use super::{
+    Cancellation, Conflict, Enqueued, Error, Identity, JobId, JobState, JobType, NewJob, Rescheduling,
+};
 
 /// The payload of a job type: the job's arguments, which must serialize to a JSON object of at most 1 MiB. Use a struct with named
 /// fields, or an enum with `#[serde(tag = "kind")]`.
@@ -45,8 +47,8 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The type of the jobs with this payload: their name, their destination, and how they are retried.
     const TYPE: JobType;
 
-    /// Makes a job with a key, which identifies the piece of work. While a job of this type and key exists, enqueuing it again
-    /// does nothing.
+    /// Makes a job with a key, which identifies the piece of work. While a job of this type and key exists, repeating the request
+    /// does nothing, and a request that [differs](crate::Difference) from that job is an error. The key must not be empty.
     ///
     /// Finished jobs are removed after some weeks, and the same key would then make a new job. So enqueue a job in the
     /// transaction that inserts or changes the row that the job is about: it is then enqueued only when that change happens.
@@ -55,6 +57,10 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
         let mut request = JobRequest::new(&self, keyed::<Self>(key));
         // PostgreSQL cannot store a NUL in text. Only the stored copy of the key is changed; the id is made from the original.
         request.job.key = Some(key.replace('\0', "\u{fffd}"));
+        if key.is_empty() {
+            request.refusal =
+                Some(Refusal("its key is empty: pass a key that identifies the work, or none".to_owned()));
+        }
         request
     }
 
@@ -117,7 +123,7 @@ pub struct JobRequest {
     has_random_id: bool,
     job: NewJob,
     ignores_conflict: bool,
-    /// Why the payload cannot be enqueued. The builder methods cannot fail, so the error is kept until the job is written.
+    /// Why the job cannot be enqueued. The builder methods cannot fail, so the error is kept until the job is written.
     refusal: Option<Refusal>,
 }
 
@@ -157,8 +163,8 @@ impl JobRequest {
 
     /// Delays the job until `time`, which is a `chrono` time or a `SystemTime`. A time in the past means now.
     ///
-    /// The job's age, which alarms and `max_age` use, counts from that time. If a job with this key exists already, it keeps its
-    /// own time; use [`Payload::reschedule`] to change it.
+    /// The job's age, which alarms and `max_age` use, counts from that time. To change the time of a job that exists already, use
+    /// [`Payload::reschedule`].
     pub fn run_at(self, time: impl Into<DateTime<Utc>>) -> Self {
         Self { job: NewJob { run_at: Some(time.into()), ..self.job }, ..self }
     }
@@ -166,13 +172,13 @@ impl JobRequest {
     /// Puts the job into a group within its destination, such as the jobs of one customer or one document. A
     /// [`Limit`](crate::Limit) applies to each group separately.
     ///
-    /// `name` is any text of 1 to 256 characters without a NUL. If the job's key exists already, that job keeps its group.
+    /// `name` is any text of 1 to 256 characters without a NUL.
     pub fn group(self, name: impl Into<String>) -> Self {
         Self { job: NewJob { group: Some(name.into()), ..self.job }, ..self }
     }
 
-    /// Ignores a conflict instead of failing: if a job with this key exists with another payload or destination, that job stays
-    /// as it is, and the result has `is_new: false`.
+    /// Ignores a conflict instead of failing: if a job with this key exists and [differs](crate::Difference) from the request, that
+    /// job stays as it is, and the result has `is_new: false`.
     ///
     /// Use this when a payload has gained a field, or holds something that differs between calls, such as the time of the
     /// request.
@@ -198,7 +204,7 @@ impl JobRequest {
     ///
     /// # Errors
     ///
-    /// [`Error::Conflict`] if the key exists with another payload or destination, [`Error::Payload`] if the job is invalid,
+    /// [`Error::Conflict`] if the job with this key differs from the request, [`Error::Payload`] if the job is invalid,
     /// [`Error::SchemaTooOld`] or [`Error::Database`]. Roll the transaction back after any of them.
     pub async fn enqueue(self, tx: &mut PgConnection) -> Result<EnqueuedJob, Error> {
         Ok(enqueue_all(tx, [self]).await?.pop().ok_or(sqlx::Error::RowNotFound)?)
@@ -259,8 +265,10 @@ pub async fn enqueue_all(
     let rows = requests.iter().map(JobRequest::row).collect::<Result<Vec<_>, _>>()?;
     let outcomes = write(tx, &rows).await?;
     let enqueued = requests.iter().zip(rows).zip(outcomes).map(|((request, row), outcome)| match outcome {
-        Enqueued::Conflict if !request.ignores_conflict => Err(Error::Conflict(row.job_id)),
-        _ => Ok(EnqueuedJob { id: row.job_id, is_new: outcome == Enqueued::Created }),
+        Err(difference) if !request.ignores_conflict => {
+            Err(Error::Conflict(Conflict { id: row.job_id, difference }))
+        }
+        _ => Ok(EnqueuedJob { id: row.job_id, is_new: outcome == Ok(Enqueued::Created) }),
     });
     enqueued.collect()
 }
@@ -268,8 +276,8 @@ pub async fn enqueue_all(
 /// An SQL statement with its parameter, as [`JobRequest::statement`] and `Job::finish_statement` return it. Run it in the
 /// transaction that writes your rows.
 ///
-/// The statement of a [`JobRequest`] returns one row, with the text `job_id` and the boolean `is_new`. If the key exists with
-/// another payload or destination, the statement fails with `unique_violation`, unless the job [ignores
+/// The statement of a [`JobRequest`] returns one row, with the text `job_id` and the boolean `is_new`. If the job with its key
+/// differs from the request, the statement fails with `unique_violation`, unless the job [ignores
 /// conflicts](JobRequest::ignore_conflict).
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a job does nothing until its statement is run"]

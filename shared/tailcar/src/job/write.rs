@@ -8,6 +8,7 @@ use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 use sqlx::PgConnection;
 
+use super::conflict::{self, Written};
 use super::limit::check_group;
 use super::values::interval;
 use super::{Enqueued, Error, JobId, NewJob, Part, WindowRef, parts, payload, wake};
@@ -19,7 +20,7 @@ use crate::fault::FaultPoint;
 pub(crate) struct Row<'a> {
     pub job_id: JobId,
     pub job_type: &'a str,
-    destination: &'a str,
+    pub destination: &'a str,
     pub payload: Box<RawValue>,
     pub max_attempts: i32,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -90,7 +91,7 @@ pub(crate) fn json(rows: &[impl Serialize]) -> Result<String, Error> {
 ///
 /// It also tells the workers in this process to poll soon. If a job is new, it calls `wake`, which starts the relay (the sender
 /// of outbox events) in deployments where that stops when idle.
-pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Enqueued>, Error> {
+pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Written>, Error> {
     let outcomes = match rows {
         [] => Vec::new(),
         [row @ Row { artifact: None, window: None, group: None, .. }] => vec![write_one(tx, row).await?],
@@ -98,7 +99,7 @@ pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec
     };
     #[cfg(feature = "worker")]
     hint(rows);
-    if outcomes.contains(&Enqueued::Created) {
+    if outcomes.contains(&Ok(Enqueued::Created)) {
         wake().await;
     }
     Ok(outcomes)
@@ -115,7 +116,7 @@ pub(super) fn hint(rows: &[Row<'_>]) {
     }
 }
 
-async fn write_in_parts(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Enqueued>, Error> {
+async fn write_in_parts(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Written>, Error> {
     let mut outcomes = Vec::with_capacity(rows.len());
     for positions in parts::cut(tx, rows).await? {
         let part: Vec<_> = positions.iter().map(|&at| &rows[at]).collect();
@@ -126,7 +127,7 @@ async fn write_in_parts(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<E
     Ok(outcomes.into_iter().map(|(_, outcome)| outcome).collect())
 }
 
-async fn write_one(tx: &mut PgConnection, row: &Row<'_>) -> Result<Enqueued, Error> {
+async fn write_one(tx: &mut PgConnection, row: &Row<'_>) -> Result<Written, Error> {
     let outcome = sqlx::query_scalar!(
         r#"
         -- enqueue::one
@@ -147,14 +148,14 @@ async fn write_one(tx: &mut PgConnection, row: &Row<'_>) -> Result<Enqueued, Err
     .fault_point("enqueue::one")
     .await
     .map_err(Error::of_writer)?;
-    Ok(Enqueued::parse(&outcome))
+    Ok(conflict::parse(&outcome)?)
 }
 
-async fn write_many(tx: &mut PgConnection, rows: &[&Row<'_>]) -> Result<Vec<Enqueued>, Error> {
+async fn write_many(tx: &mut PgConnection, rows: &[&Row<'_>]) -> Result<Vec<Written>, Error> {
     let outcomes = sqlx::query_scalar!(
         r#"
         -- enqueue::enqueue
-        select outcome as "outcome!" from tailcar_outbox.tailcar_write_jobs($1::text::json)
+        select coalesce(difference, outcome) as "outcome!" from tailcar_outbox.tailcar_write_jobs($1::text::json)
         "#,
         json(rows)?,
     )
@@ -162,5 +163,5 @@ async fn write_many(tx: &mut PgConnection, rows: &[&Row<'_>]) -> Result<Vec<Enqu
     .fault_point("enqueue::enqueue")
     .await
     .map_err(Error::of_writer)?;
-    Ok(outcomes.iter().map(|outcome| Enqueued::parse(outcome)).collect())
+    Ok(outcomes.iter().map(|outcome| conflict::parse(outcome)).collect::<Result<_, _>>()?)
 }

@@ -54,9 +54,13 @@ select place.destination as "destination!", job_type as "job_type!", status as "
                 limit (select $1::bigint)) as overdue
         where state = 'scheduled'
        union all
-       -- Those that wait for their turn are only as late as the admission is.
+       -- Those that wait for their turn are only as late as the admission is. But the whole wait counts for a job without a
+       -- group that shares a group's limit, since its writer may know nothing of that limit.
        (select job_type collate "default", case when admitted_at is null then 'PENDING' else 'RETRY' end,
-               (select tailcar_outbox.tailcar_admission_due_at(place.destination)),
+               case when group_name = tailcar_outbox.tailcar_no_group()
+                         and (select tailcar_outbox.tailcar_limits_groups(place.destination)) then enqueued_at
+                    else (select tailcar_outbox.tailcar_admission_due_at(place.destination))
+               end,
                true
           from tailcar_outbox.tailcar_turn
          where $2 and destination = place.destination and state = 'waiting'

@@ -2,7 +2,7 @@
 
 use super::Pipeline;
 use crate::job::job_type::destinations;
-use crate::job::limit::Turns;
+use crate::job::limit::{Limits, Turns};
 use crate::job::payload;
 use crate::process::Failed;
 use crate::receive::{Subscription, is_fifo};
@@ -26,6 +26,10 @@ impl Pipeline {
                 "{place}: {name:?} has a limit, but no job type uses this destination; the known destinations are {known:?}"
             )
             .into());
+        }
+        for (name, (limits, place)) in &self.limits {
+            self.check_latest(name, limits)
+                .map_err(|mistake| format!("{place}: the `latest` limit of {name:?} {mistake}"))?;
         }
         if let Some(name) =
             self.periodic.job_types().find(|name| job_types.iter().all(|known| known.name != *name))
@@ -66,6 +70,31 @@ impl Pipeline {
             }
         }
         Ok(())
+    }
+
+    /// Returns the job types of `destination`, except those of failure jobs.
+    pub(super) fn ordinary_types(&self, destination: &str) -> Vec<&'static str> {
+        let here = self.job_types().into_iter().filter(|job_type| job_type.destination == destination);
+        here.map(|job_type| job_type.name).filter(|name| !self.failure_jobs.is_failure_type(name)).collect()
+    }
+
+    /// A `latest` limit discards jobs, so it must be clear which types it is meant for.
+    fn check_latest(&self, destination: &str, limits: &Limits) -> Result<(), String> {
+        let Some(Turns::Latest { replaces, .. }) = limits.turns else { return Ok(()) };
+        let (known, ordinary) = (self.job_types(), self.ordinary_types(destination));
+        if replaces.is_empty() && ordinary.len() > 1 {
+            return Err(format!(
+                "would discard jobs of all its types, {ordinary:?}: name those that it may replace, with `.replaces(&[…])` in Rust or \
+                 `replaces=[…]` in Python"
+            ));
+        }
+        match replaces
+            .iter()
+            .find(|name| !known.iter().any(|each| (each.name, each.destination) == (**name, destination)))
+        {
+            Some(name) => Err(format!("replaces {name:?}, but its job types are {ordinary:?}")),
+            None => Ok(()),
+        }
     }
 
     fn check_subscription(&self, Subscription { queue, job_type }: &Subscription) -> Result<(), String> {

@@ -38,6 +38,10 @@ impl FailureJobs {
         self.0.get(job_type).map(|(failure_type, _)| failure_type.as_str())
     }
 
+    pub fn is_failure_type(&self, job_type: &str) -> bool {
+        self.0.values().any(|(failure_type, _)| failure_type == job_type)
+    }
+
     /// Checks that both job types of each declaration are in `known`, the types that have a handler.
     ///
     /// The database enqueues a failure job from what it has stored about the two types, and it stores only types that have a

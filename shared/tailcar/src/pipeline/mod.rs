@@ -450,9 +450,10 @@ impl Pipeline {
                 .on_failure(self.failure_jobs.of(job_type.name).map(str::to_owned))
         };
         let of_destination = |name: &str| {
-            limits::Declaration::new(
+            limits::Declaration::with_job_types(
                 name,
                 self.limits.get(name).map(|(limits, _)| *limits).unwrap_or_default(),
+                &self.ordinary_types(name),
             )
         };
         let job_types = self.job_types();

@@ -49,8 +49,9 @@ pub async fn keyed(db: &PgPool, key: &str, group: Option<&str>) -> JobId {
 
 /// Gives each group of `news` a concurrency of one.
 pub async fn limit(db: &PgPool, in_order: bool, quiet: Option<&str>) {
-    let insert = "insert into tailcar_limit (destination, concurrency, in_order, quiet, at_most, digest, held_until, applied_until)
-                  values ('news', 1, $1, $2::interval, $2::interval, '', now(), 'infinity')";
+    let insert = "insert into tailcar_limit (destination, concurrency, in_order, quiet, at_most, digest, held_until, applied_until,
+                                             replaces)
+                  values ('news', 1, $1, $2::interval, $2::interval, '', now(), 'infinity', case when $2 is not null then array['news'] end)";
     sqlx::query(insert).bind(in_order).bind(quiet).execute(db).await.unwrap();
 }
 

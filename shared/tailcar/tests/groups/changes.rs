@@ -29,7 +29,7 @@ async fn new_limit_holds_back_jobs_whose_messages_are_on_their_way(db: PgPool) {
 
     outbox.limit(&[Limit::concurrency(1)]).await;
 
-    assert_eq!(outbox.send().await, NONE);
+    assert_eq!(outbox.send().await, ["1"]);
     assert_eq!(outbox.ask("a3").await.answer, Answer::InOutbox);
     outbox.succeed("1").await;
     outbox.complete(&running).await;

@@ -70,18 +70,6 @@ async fn name_that_is_empty_or_too_long_is_refused_and_null_is_no_group(db: PgPo
 }
 
 #[testkit::test(OwnSchema)]
-async fn known_key_keeps_its_group_and_its_turn(db: PgPool) {
-    let outbox = Outbox::new(db, &[], &["a1"]).await;
-    outbox.send().await;
-
-    outbox.enqueue([job("a1").group("other")]).await;
-    assert_eq!(by_sql(&outbox.db, IN_SQL, Some("other"), "a1").await.unwrap(), "KNOWN");
-
-    assert_eq!(outbox.text("select group_name from job").await, "a");
-    outbox.succeed("a1").await;
-}
-
-#[testkit::test(OwnSchema)]
 async fn open_transactions_that_enqueue_into_one_group_wait_for_nobody_and_hold_nobody_up(db: PgPool) {
     let outbox = Outbox::new(testkit::pools::crowd(&db, 4).await, &[Limit::in_order()], &["a1"]).await;
     let mut open = Vec::new();

@@ -2,6 +2,7 @@
 
 mod bookmarks;
 mod changes;
+mod commits;
 mod enqueuing;
 mod model;
 mod neighbours;
@@ -11,3 +12,4 @@ mod rates;
 mod refunds;
 mod rules;
 mod steering;
+mod ungrouped;

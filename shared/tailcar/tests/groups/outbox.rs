@@ -64,7 +64,7 @@ pub fn declared(rules: &[Limit]) -> [Declaration; 1] {
     for rule in rules {
         limits.add(*rule).unwrap();
     }
-    [Declaration::new(SYNC, limits)]
+    [Declaration::with_job_types(SYNC, limits, &[Sync::TYPE.name, Index::TYPE.name])]
 }
 
 pub struct Outbox {

@@ -246,3 +246,25 @@ async fn job_behind_one_that_is_locked_before_its_turn_names_the_lock(db: PgPool
     assert!(get(&outbox, "/pipeline").await.contains("has locked it"));
     holder.rollback().await.unwrap();
 }
+
+#[testkit::test(OwnSchema)]
+async fn wait_of_a_job_without_a_group_counts_as_lateness_and_that_of_a_group_does_not(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &[]).await;
+    for limit in [Limit::concurrency(1), Limit::group_rate(1, HOUR)] {
+        for (keys, expected) in [(["a1", "a2", "a3"], (0, false)), (["1", "2", "3"], (20, true))] {
+            outbox.execute("truncate job, tailcar_admission cascade").await;
+            outbox.limit(&[limit]).await;
+            outbox.add(&keys).await;
+            outbox.elapse(20).await;
+            outbox.send().await;
+            outbox.succeed(keys[0]).await;
+            for key in outbox.send().await {
+                let _running = outbox.start(&key).await;
+            }
+
+            let is_behind = problems(&outbox).await.contains(&"behind".to_owned());
+            assert_eq!((oldest_minutes(&outbox).await, is_behind), expected, "{limit:?}");
+        }
+    }
+    assert!(get(&outbox, "/pipeline/groups").await.contains("jobs without a group"));
+}

@@ -6,9 +6,9 @@ use chrono::Utc;
 use sqlx::PgPool;
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::give_back;
-use tailcar::{Limit, Payload};
+use tailcar::{Failure, Job, Limit, Payload, Pipeline};
 
-use crate::groups::outbox::{HOUR, Index, NONE, Outbox, job};
+use crate::groups::outbox::{HOUR, Index, NONE, Outbox, Sync, job};
 
 #[testkit::test(OwnSchema)]
 async fn without_a_limit_the_jobs_of_a_group_are_admitted_at_once(db: PgPool) {
@@ -21,7 +21,7 @@ async fn without_a_limit_the_jobs_of_a_group_are_admitted_at_once(db: PgPool) {
 async fn full_group_holds_back_only_its_own_jobs_until_one_of_them_ends(db: PgPool) {
     let outbox =
         Outbox::new(db, &[Limit::concurrency(2)], &["a1", "a2", "a3", "a4", "b1", "1", "2", "3"]).await;
-    assert_eq!(outbox.send().await, ["1", "2", "3", "a1", "a2", "b1"]);
+    assert_eq!(outbox.send().await, ["1", "2", "a1", "a2", "b1"]);
     let running = outbox.start("a2").await;
     outbox.add(&["c1"]).await;
     assert_eq!(outbox.send().await, ["c1"]);
@@ -120,6 +120,48 @@ async fn only_the_newest_job_of_each_type_runs_once_its_group_is_quiet(db: PgPoo
     assert_eq!(outbox.drain().await, ["a3"]);
     assert_eq!([outbox.state("a1").await, outbox.state("a2").await], ["STALE", "STALE"]);
     outbox.assert_tidy().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn every_job_of_a_type_that_latest_does_not_name_runs_without_waiting_for_quiet(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::latest(HOUR, HOUR).replaces(&["index"])], &["a1"]).await;
+    outbox.enqueue(["i1", "i2"].map(|key| Index {}.key(key).group("a"))).await;
+    outbox.add(&["a2", "a3"]).await;
+
+    assert_eq!(outbox.drain().await, ["a1", "a2", "a3"]);
+    outbox.elapse(61).await;
+
+    assert_eq!(outbox.drain().await, ["i2"]);
+    assert_eq!(outbox.state("i1").await, "STALE");
+}
+
+#[testkit::test(OwnSchema)]
+async fn expired_job_of_a_type_that_latest_does_not_name_is_dead_and_not_stale(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::latest(HOUR, HOUR).replaces(&["sync"])], &[]).await;
+    outbox.enqueue(["i1", "i2"].map(|key| Index {}.key(key).group("a"))).await;
+
+    outbox.elapse(601).await;
+
+    assert_eq!(outbox.send().await, NONE);
+    assert_eq!(outbox.state("i1").await, "EXPIRED");
+}
+
+#[testkit::test(OwnSchema)]
+async fn pipeline_starts_only_if_it_is_clear_which_types_latest_replaces(db: PgPool) {
+    let latest = Limit::latest(HOUR, HOUR);
+    let pipeline = |limit| {
+        Pipeline::new()
+            .external(async |_: Job<Sync>| Ok::<_, Failure>(()))
+            .external(async |_: Job<Index>| Ok::<_, Failure>(()))
+            .limit("sync", limit)
+    };
+    let refusal =
+        async |pipeline: Pipeline| pipeline.declare_job_types(&db).await.err().map(|error| error.to_string());
+
+    assert!(refusal(pipeline(latest)).await.unwrap().contains("`.replaces(&[…])`"));
+    assert!(refusal(pipeline(latest.replaces(&["indx"]))).await.unwrap().contains(r#"replaces "indx", but"#));
+    assert_eq!(refusal(pipeline(latest.replaces(&["index"]))).await, None);
+    assert_eq!(refusal(pipeline(latest).on_failure("index", "sync")).await, None);
 }
 
 #[testkit::test(OwnSchema)]

@@ -117,7 +117,7 @@ async fn conflict_of_a_single_job_is_an_error_that_names_it(db: PgPool) {
     let other = NewJob { payload: json!({ "other": 1 }), ..job.clone() };
     let error = enqueue_one(&mut tx, &other).await.unwrap_err();
 
-    assert!(matches!(&error, tailcar::Error::Conflict(id) if *id == job.id()), "{error:?}");
+    assert!(matches!(&error, tailcar::Error::Conflict(conflict) if conflict.id == job.id()), "{error:?}");
     tx.rollback().await.unwrap();
 }
 

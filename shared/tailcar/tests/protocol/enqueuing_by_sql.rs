@@ -34,7 +34,7 @@ async fn ids_are_the_same_byte_for_byte_however_the_identity_is_written(db: PgPo
 async fn rows(tx: &mut PgConnection) -> Value {
     let rows = sqlx::query_scalar(
         "select jsonb_build_array(
-                    to_jsonb(job) - array['created_at', 'enqueued_at', 'next_attempt_at'],
+                    to_jsonb(job) - array['created_at', 'enqueued_at', 'requested_at', 'next_attempt_at'],
                     to_jsonb(event) - array['created_at', 'next_attempt_at', 'sequence'])
            from job join outbox_event event using (job_id)",
     );
@@ -69,7 +69,7 @@ async fn rows_are_those_of_the_rust_call(db: PgPool) {
             r#"[{{"job_type":{},"destination":"mail","identity":{},"payload":{payload}{}}}]"#,
             plain(&case.job_type),
             case.json(escaped, " "),
-            if full { more.as_str() } else { "" },
+            if full { more.as_str() } else { r#","max_attempts":8"# },
         );
 
         sqlx::query("savepoint before").execute(&mut *tx).await.unwrap();

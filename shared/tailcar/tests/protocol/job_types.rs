@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use serde_json::json;
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::JobType;
+use tailcar::attempt::answer::Answer;
+use tailcar::attempt::claim::{claim_new_first, claim_suspect};
 use tailcar::database::Declarations;
 use tailcar::database::holds::Holds;
 use tailcar::database::job_types::{Declaration, add_missing};
@@ -27,16 +30,124 @@ async fn enqueue(db: &PgPool, arguments: &str) -> String {
     text(db, &row).await
 }
 
-#[testkit::test(OwnSchema)]
-async fn job_gets_what_it_omits_from_its_type_but_never_dies_sooner_for_it(db: PgPool) {
-    add_missing(&db, &declared(WELCOME)).await.unwrap();
-    add_missing(&db, &declared(JobType::new("frail").max_attempts(1))).await.unwrap();
+/// Takes a job type and the values to state, and returns a query for the id of a new job in the destination `mail`.
+type Writer = fn(&str, &[(&str, u32)]) -> String;
 
-    assert_eq!(enqueue(&db, "'welcome'").await, "mail 40");
-    assert_eq!(enqueue(&db, "'welcome', destination => 'fax'").await, "fax 40");
-    assert_eq!(enqueue(&db, "'welcome', max_attempts => 2").await, "mail 2");
-    assert_eq!(enqueue(&db, "'frail'").await, "frail 8");
-    assert_eq!(enqueue(&db, "'unknown'").await, "unknown 8");
+const WRITERS: [Writer; 3] = [
+    |name, given| {
+        format!("select job_id from tailcar_enqueue_job('{name}', destination => 'mail'{})", arguments(given))
+    },
+    |name, given| {
+        format!(
+            "select job_id from tailcar_try_enqueue_job('{name}', destination => 'mail'{})",
+            arguments(given)
+        )
+    },
+    |name, given| {
+        let mut job = json!({ "job_type": name, "destination": "mail", "payload": {}, "identity": { "n": fastrand::u32(..) } });
+        for (field, value) in given {
+            job[field] = json!(value);
+        }
+        format!("select job_id from tailcar_enqueue('[{job}]')")
+    },
+];
+
+fn arguments(given: &[(&str, u32)]) -> String {
+    let argument = |(field, value): &(&str, u32)| match *field {
+        "max_age_seconds" => format!(", max_age => '{value} s'"),
+        _ => format!(", {field} => {value}"),
+    };
+    given.iter().map(argument).collect()
+}
+
+/// Claims a job as the Rust hosts do, and returns the answer with the job's attempts and age.
+async fn claim(db: &PgPool, id: &str) -> String {
+    let asked = testkit::jobs::asked(db, &id.to_owned().try_into().unwrap()).await;
+    let mut answered =
+        claim_new_first(db, "mail", std::slice::from_ref(&asked), HOUR).await.unwrap().remove(0);
+    if answered.answer == Answer::Suspect {
+        answered = claim_suspect(db, "mail", &asked, HOUR).await.unwrap();
+    }
+    let limits =
+        text(db, &format!("select concat_ws(' ', max_attempts, max_age) from job where job_id = '{id}'"))
+            .await;
+    format!("{:?} {limits}", answered.answer)
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_gets_what_it_omits_from_its_type_or_else_a_day_of_retries(db: PgPool) {
+    add_missing(&db, &declared(WELCOME)).await.unwrap();
+
+    assert_eq!(enqueue(&db, "'welcome'").await, "mail 40 01:00:00");
+    assert_eq!(enqueue(&db, "'welcome', destination => 'fax'").await, "fax 40 01:00:00");
+    assert_eq!(enqueue(&db, "'welcome', max_attempts => 2").await, "mail 2 01:00:00");
+    assert_eq!(
+        enqueue(&db, "'unknown'").await,
+        format!("unknown {}", WELCOME.retry_for(24 * HOUR).max_attempts)
+    );
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_without_a_type_outlasts_an_outage_of_a_day(db: PgPool) {
+    enqueue(&db, "'unknown'").await;
+    let attempt = "select state
+                     from outbox_event, tailcar_claim('unknown', body, '1 minute') as claim,
+                          tailcar_fail(claim.job_id, token, 'transient', 'down')";
+    let wait = "update job set next_attempt_at = now() from job as before
+                returning date_part('epoch', before.next_attempt_at - now())";
+    let mut seconds = 0.0;
+
+    while text(&db, attempt).await != "dead" {
+        seconds += sqlx::query_scalar::<_, f64>(wait).fetch_one(&db).await.unwrap();
+    }
+
+    assert!((86_400.0..2.1 * 86_400.0).contains(&seconds), "{seconds}");
+}
+
+#[testkit::test(OwnSchema)]
+async fn explicit_values_win_except_over_a_single_attempt_whenever_the_type_is_declared(db: PgPool) {
+    let types = [WELCOME.max_attempts(3), JobType::new("payout").destination("mail").max_attempts(1)];
+    let cases: [(_, &[_], _); 5] = [
+        ("welcome", &[], "Won 3 01:00:00"),
+        ("welcome", &[("max_attempts", 20)], "Won 20 01:00:00"),
+        ("welcome", &[("max_age_seconds", 7_200)], "Won 3 02:00:00"),
+        ("payout", &[], "Won 1"),
+        ("payout", &[("max_attempts", 20)], "Won 1"),
+    ];
+    let mut jobs = Vec::new();
+    for _before_and_after in 0..2 {
+        for (writer, (name, given, expected)) in
+            WRITERS.iter().flat_map(|writer| cases.map(|case| (writer, case)))
+        {
+            let sql = writer(name, given);
+            jobs.push((text(&db, &sql).await, sql, expected));
+        }
+        add_missing(&db, &types.map(|job_type| Declaration::new(&job_type, Vec::new()))).await.unwrap();
+    }
+
+    for (id, sql, expected) in jobs {
+        assert_eq!(claim(&db, &id).await, expected, "{sql}");
+    }
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_that_is_older_than_the_max_age_of_a_later_declaration_never_starts(db: PgPool) {
+    let id = text(&db, &WRITERS[0]("welcome", &[])).await;
+    sqlx::query("update job set enqueued_at = now() - interval '2 hours'").execute(&db).await.unwrap();
+
+    add_missing(&db, &declared(WELCOME)).await.unwrap();
+
+    assert_eq!(claim(&db, &id).await, "Expired 40 01:00:00");
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_that_has_failed_does_not_start_again_once_its_type_has_a_single_attempt(db: PgPool) {
+    let id = text(&db, &WRITERS[0]("welcome", &[("max_attempts", 20)])).await;
+    sqlx::query("update job set status = 'RETRY', attempt_count = 2").execute(&db).await.unwrap();
+
+    add_missing(&db, &declared(WELCOME.max_attempts(1))).await.unwrap();
+
+    assert!(claim(&db, &id).await.starts_with("Exhausted"));
 }
 
 #[testkit::test(OwnSchema)]

@@ -9,6 +9,7 @@ mod failure_jobs;
 mod identities;
 mod indexes;
 mod job_types;
+mod keys;
 mod other_transitions;
 mod payloads;
 mod periodic;

@@ -47,7 +47,7 @@ async fn every_time_that_an_older_release_reads_is_the_due_time(db: PgPool) {
     cancel(&mut db.acquire().await.unwrap(), &redriven).await.unwrap();
     redrive(&db, &redriven).await;
     call(&db, &format!("enqueue_job('reminder', '{{}}', 'sql', '{DESTINATION}', run_at => '{due}')")).await;
-    remind(&db, "sql", Utc::now()).await;
+    remind(&db, "sql", due).await;
 
     let times = "select job_key, job.status, array[enqueued_at, job.next_attempt_at, event.next_attempt_at, event.created_at]
                    from job join outbox_event as event using (job_id) order by 1";

@@ -34,7 +34,7 @@ fn id_of_a_key_never_changes() {
 
 #[testkit::test(OwnSchema)]
 async fn any_key_gives_the_same_job_in_rust_and_in_sql_whatever_the_order_of_the_payload(db: PgPool) {
-    for key in ["17", "", "it's \"quoted\" \\ /\n\t\u{1}\u{7f}\u{2028}", "주문 🧾", &"long".repeat(10_000)]
+    for key in ["17", " ", "it's \"quoted\" \\ /\n\t\u{1}\u{7f}\u{2028}", "주문 🧾", &"long".repeat(10_000)]
     {
         let job = invoice(17).key(key).enqueue(&mut db.acquire().await.unwrap()).await.unwrap();
 

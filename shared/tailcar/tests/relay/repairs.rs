@@ -61,7 +61,7 @@ fn assert_received(relay: &Relay<Queues>, key: &str, expected: impl IntoIterator
 }
 
 #[testkit::test(OwnSchema)]
-async fn slower_transactions_event_arrives_last_with_a_lower_sequence_and_its_own_id(db: PgPool) {
+async fn slower_transactions_event_arrives_last_with_a_higher_sequence_and_its_own_id(db: PgPool) {
     let (relay, mut slow) = (relay(&db), db.begin().await.unwrap());
     let first = sqlx::query_scalar("select tailcar_publish($1, '1', ordering_key => 'k')").bind(ORDERED);
     let first: String = first.fetch_one(&mut *slow).await.unwrap();
@@ -75,7 +75,7 @@ async fn slower_transactions_event_arrives_last_with_a_lower_sequence_and_its_ow
     let attribute =
         |name: &str| arrived.iter().map(|entry| entry.attributes[name].clone()).collect::<Vec<_>>();
     assert_eq!(attribute("tailcar_event_id"), [second, first]);
-    assert!(!attribute("tailcar_sequence").is_sorted_by_key(|number| number.parse::<i64>().unwrap()));
+    assert!(attribute("tailcar_sequence").is_sorted_by_key(|number| number.parse::<i64>().unwrap()));
 }
 
 #[testkit::test(OwnSchema)]
@@ -232,7 +232,7 @@ async fn sequence_does_not_follow_a_clock_that_was_set_back(db: PgPool) {
 
     publish(&db, "k", 1, 1).await;
 
-    assert_eq!(number(&db, "select sequence from outbox_event").await, last + 1);
+    assert!(number(&db, "select sequence from outbox_event").await > last);
 }
 
 #[testkit::test(OwnSchema)]

@@ -76,8 +76,9 @@ async fn many_jobs_of_one_time_expire_in_batches_past_a_locked_one_and_leave_not
 
 #[testkit::test(OwnSchema)]
 async fn under_latest_only_the_newest_job_of_a_group_expires_whoever_notices_it(db: PgPool) {
-    let latest = "insert into tailcar_limit (destination, concurrency, in_order, quiet, at_most, digest, held_until, applied_until)
-                  values ('news', 1, false, '1 hour', '1 day', '', now(), 'infinity')";
+    let latest = "insert into tailcar_limit (destination, concurrency, in_order, quiet, at_most, replaces, digest, held_until,
+                                             applied_until)
+                  values ('news', 1, false, '1 hour', '1 day', '{news}', '', now(), 'infinity')";
     sqlx::query(latest).execute(&db).await.unwrap();
     for notice in ["select tailcar_expire_jobs('news', null, null)", "select tailcar_admit('news')"] {
         for statement in [

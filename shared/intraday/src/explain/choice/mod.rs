@@ -89,7 +89,7 @@ pub(super) async fn consult(
         Some(early) if due.regular > now => (format!("{key} early"), early),
         _ => (key, due.regular),
     };
-    round.key(key).run_at(due).enqueue(tx).await?;
+    crate::job_types::enqueue_all(tx, [round.key(key).run_at(due)]).await?;
     let awaits = evidence.choice.is_none() && !rounds.has_failed && due <= now + SOON;
     Ok(if awaits { Cause::AwaitsModel } else { Cause::Stands })
 }

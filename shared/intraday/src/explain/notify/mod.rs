@@ -230,7 +230,7 @@ async fn tell(
     for channel in channels(settings) {
         let notice = Notice { channel, trigger_id: trigger_id.to_owned(), number, message: message.clone() };
         let job_key = notice.key_of(number);
-        notice.key(job_key).enqueue(tx).await?;
+        crate::job_types::enqueue_all(tx, [notice.key(job_key)]).await?;
     }
     Ok(())
 }

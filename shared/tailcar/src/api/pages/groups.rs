@@ -13,6 +13,7 @@ use crate::api::page::{address, keyed_table, table};
 use crate::api::state::is_capped;
 use crate::api::{Problem, pipeline};
 use crate::job::identity::sha256_hex;
+use crate::job::limit::NO_GROUP;
 
 pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
     let (listed, limits) = (groups::listed(&db).await?, groups::limits(&db).await?);
@@ -43,7 +44,8 @@ fn cells(group: &Group, now: DateTime<Utc>) -> [Markup; 6] {
     let of_group = Filter { group: Some(group.name.clone()), ..of_destination.clone() };
     [
         html! {
-            @if group.name.is_empty() { span.quiet { "jobs without a group" } }
+            @if group.name.is_empty() { span.quiet { "failure jobs" } }
+            @else if group.name == NO_GROUP { span.quiet { "jobs without a group" } }
             @else { a href=(address(&of_group.link())) { code.clamp { (group.name) } } }
             @if turn.is_held_by_dead_job() { " " span.badge.bad { "blocked" } }
         },

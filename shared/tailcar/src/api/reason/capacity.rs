@@ -31,8 +31,8 @@ impl Diagnosis<'_> {
             format!("About job {:.12}: {}", holder.job.job_id, holder.advice())
         } else if self.job.is_tick {
             self.with_figures(&format!(
-                "If ticks pile up and only the newest is needed, move their type to its own destination with the `latest` limit, \
-                 which drops older jobs in every group of that destination. {BEFORE_A_MOVE}"
+                "If ticks pile up and only the newest is needed, put them in a group, in a destination whose `latest` limit \
+                 replaces their type. {BEFORE_A_MOVE}"
             ))
         } else if self.job.is_in_order {
             format!(

@@ -32,7 +32,7 @@ use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 
 /// The version of the private protocol between the CLI and the library: the JSON description, and the messages of a worker's child
 /// processes. Both sides must have the same version, so raise it with each change, here and in the library's `_pipeline.py`.
-pub const PROTOCOL: u32 = 7;
+pub const PROTOCOL: u32 = 8;
 
 /// Delivers messages to handlers that are written in another language, when a pipeline runs locally for development. On AWS,
 /// Lambda does this by invoking each destination's consumer function.
@@ -117,7 +117,8 @@ struct DescribedLimit {
 enum DescribedRule {
     Concurrency(u32),
     InOrder,
-    Latest(u64, u64),
+    /// It also has the job types that the limit replaces, if the pipeline names them.
+    Latest(u64, u64, Vec<String>),
     GroupRate(u32, u64),
     DestinationRate(u32, u64),
 }
@@ -242,7 +243,11 @@ impl From<DescribedRule> for Limit {
         match described {
             DescribedRule::Concurrency(jobs) => Self::concurrency(jobs),
             DescribedRule::InOrder => Self::in_order(),
-            DescribedRule::Latest(quiet, at_most) => Self::latest(time(quiet), time(at_most)),
+            DescribedRule::Latest(quiet, at_most, names) => {
+                let limit = Self::latest(time(quiet), time(at_most));
+                let names: Vec<&str> = names.into_iter().map(|name| &*name.leak()).collect();
+                if names.is_empty() { limit } else { limit.replaces(names.leak()) }
+            }
             DescribedRule::GroupRate(jobs, period) => Self::group_rate(jobs, time(period)),
             DescribedRule::DestinationRate(jobs, period) => Self::destination_rate(jobs, time(period)),
         }

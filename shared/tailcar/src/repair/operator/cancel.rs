@@ -40,7 +40,7 @@ async fn each(
           from unnest($1::text[]) as id
           left join lateral (
                select was, outcome = 'CANCELLED' as is_cancelled
-                 from tailcar_outbox.tailcar_cancel_job(case when not $2 then id end)
+                 from tailcar_outbox.tailcar_cancel(case when not $2 then id end, by_service => false)
                 where not $2
                union all
                select was, was not in ('succeeded', 'cancelled') and dead_reason is distinct from 'STALE'

@@ -86,7 +86,10 @@ impl Day {
         let Jobs { job_type, destination, group } = jobs;
         let arguments =
             format!("'{job_type}', destination => '{destination}', max_attempts => 50, run_at => {run_at}");
-        let call = if *group == "null" {
+        // Under a limit, a job needs a group of its own to be independent of the other stories.
+        let is_limited = ["limited", "ordered", "rated"].contains(&destination.as_str());
+        let group = if *group == "null" && is_limited { "gen_random_uuid()" } else { group };
+        let call = if group == "null" {
             format!("tailcar_enqueue_job({arguments})")
         } else {
             format!("tailcar_enqueue_in_group('{job_type} ' || {group}, {arguments})")

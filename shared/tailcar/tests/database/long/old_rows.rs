@@ -1,7 +1,10 @@
 //! An upgrade converts the rows of earlier releases once, and they mean the same afterwards.
 
+use std::time::Duration;
+
 use sqlx::PgPool;
-use tailcar::migrate;
+use tailcar::database::job_types::{Declaration, add_missing};
+use tailcar::{JobType, migrate};
 use testkit::releases::{WITH_WORKERS, restore_schema};
 
 use crate::database::fixtures::{execute, texts};
@@ -103,4 +106,58 @@ async fn schedules_still_catch_up_and_a_failure_job_that_was_turned_off_stays_of
                        from tailcar_outbox.tailcar_schedule left join tailcar_outbox.tailcar_job_type using (job_type)
                       order by 1";
     assert_eq!(texts(&db, converted).await, ["a {daily} failed", "b {hourly}", "c {}"]);
+}
+
+#[testkit::test(Empty)]
+async fn converted_job_matches_any_repeat_of_its_content_and_keeps_its_limits(db: PgPool) {
+    old_jobs(&db, &[("a", "max_attempts = 8"), ("b", "max_attempts = 8")]).await;
+    execute(&db, "select tailcar_outbox.tailcar_cancel_job('mail', 'b')").await;
+
+    migrate(&db).await.unwrap();
+
+    let repeats = "select outcome
+                     from unnest('{a, b}'::text[]) as name,
+                          tailcar_outbox.tailcar_enqueue_in_group('acme', 'mail', key => name, run_at => now() + interval '1 day')";
+    assert_eq!(texts(&db, repeats).await, ["KNOWN", "KNOWN"]);
+    let mail = JobType::new("mail").max_attempts(3).max_age(Duration::from_micros(1));
+    add_missing(&db, &[Declaration::new(&mail, Vec::new())]).await.unwrap();
+    let claim = "select concat_ws(' ', action, claim.max_attempts)
+                   from tailcar_outbox.outbox_event, tailcar_outbox.tailcar_claim('mail', body, '1 minute') as claim";
+    assert_eq!(texts(&db, claim).await, ["RUN 8"]);
+}
+
+#[testkit::test(Empty)]
+async fn waiting_jobs_without_a_group_come_under_the_limit_and_dead_ones_block_nothing(db: PgPool) {
+    let dead = "status = 'DEAD', dead_reason = 'NO', finished_at = now()";
+    let parked = "group_name = '', ready_at = now(), next_attempt_at = tailcar_outbox.tailcar_parked()";
+    let had_turn = format!("group_name = '', {dead}");
+    old_jobs(&db, &[("a", dead), ("b", &had_turn), ("c", parked), ("d", "max_attempts = 8")]).await;
+    let limit = "insert into tailcar_outbox.tailcar_limit (destination, concurrency, in_order, digest, held_until, applied_until)
+                 values ('mail', 1, true, '', now(), 'infinity')";
+    execute(&db, limit).await;
+
+    migrate(&db).await.unwrap();
+
+    for _ in 0..3 {
+        execute(&db, "select tailcar_outbox.tailcar_admit('mail')").await;
+    }
+    let may_start =
+        "select job_key from tailcar_outbox.job where finished_at is null and next_attempt_at <= now()";
+    assert_eq!(texts(&db, may_start).await, ["c"]);
+}
+
+#[testkit::test(Empty)]
+async fn stored_latest_replaces_only_the_single_type_of_its_destination(db: PgPool) {
+    old_jobs(&db, &[]).await;
+    let declared = "insert into tailcar_outbox.tailcar_job_type
+                           (job_type, destination, max_attempts, backoff_base, backoff_cap, schedules, digest, held_until)
+                    select *, 8, '2 s', '2 s', '{}', '', now() from (values ('a', 'one'), ('b', 'two'), ('c', 'two')) as types;
+                    insert into tailcar_outbox.tailcar_limit (destination, concurrency, in_order, quiet, at_most, digest, held_until)
+                    select unnest('{one, two}'::text[]), 1, false, '1 s', '1 s', '', now()";
+    execute(&db, declared).await;
+
+    migrate(&db).await.unwrap();
+
+    let replaced = "select replaces::text from tailcar_outbox.tailcar_limit order by destination";
+    assert_eq!(texts(&db, replaced).await, ["{a}", "{}"]);
 }

@@ -66,8 +66,8 @@ async fn admission_reads_about_the_same_beside_endless_jobs_and_groups(db: PgPoo
 }
 
 #[testkit::test(OwnSchema)]
-async fn job_without_a_group_touches_no_table_of_groups(db: PgPool) {
-    let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
+async fn job_without_a_group_or_a_limit_touches_no_table_of_groups(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &[]).await;
     let whole_life = async |db: &mut sqlx::PgConnection| {
         let id = crate::groups::outbox::job("1").enqueue(db).await.unwrap().id;
         let life = "set constraints all immediate;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sqlx::PgPool;
 use tailcar::Limit;
 
-use crate::groups::outbox::HOUR;
+use crate::groups::outbox::{HOUR, SYNC};
 
 /// In hours, of both rates.
 const PERIOD: u32 = 3;
@@ -33,7 +33,7 @@ impl Rules {
             Turns::Free => None,
             Turns::Concurrency(jobs) => Some(Limit::concurrency(jobs)),
             Turns::InOrder => Some(Limit::in_order()),
-            Turns::Latest => Some(Limit::latest(HOUR / 2, 2 * HOUR)),
+            Turns::Latest => Some(Limit::latest(HOUR / 2, 2 * HOUR).replaces(&[SYNC])),
         };
         let of_group = self.group_rate.map(|jobs| Limit::group_rate(jobs, PERIOD * HOUR));
         let of_destination = self.destination_rate.map(|jobs| Limit::destination_rate(jobs, PERIOD * HOUR));
@@ -51,6 +51,8 @@ pub struct Row {
     state: String,
     is_finished: bool,
     is_parked: bool,
+    /// A job without a group has none if it has started before its destination had a limit.
+    has_turn: bool,
     /// It has had its turn, and is on its way or runs.
     is_admitted: bool,
     /// It is parked and due.
@@ -59,6 +61,13 @@ pub struct Row {
     is_new: bool,
     /// In order, later jobs wait for it.
     holds: bool,
+}
+
+impl Row {
+    /// Whether the limit `latest` may replace it.
+    fn is_debounced(&self) -> bool {
+        self.job_type == SYNC && self.group_name.is_some()
+    }
 }
 
 /// Steps at which something happened to a job.
@@ -129,6 +138,9 @@ impl Judge {
     /// The job has said that its group is busy, for an hour. It takes the pause over from any other.
     pub fn paused(&mut self, id: &str) {
         let rows = &self.rows;
+        if rows[id].group_name.is_none() {
+            return;
+        }
         self.pausing.retain(|other, _| rows[other].group_name != rows[id].group_name);
         self.pausing.insert(id.to_owned(), self.hour + 1);
     }
@@ -141,7 +153,7 @@ impl Judge {
     pub async fn observe(&mut self, db: &PgPool, admitted: usize) {
         let rows = sqlx::query_as::<_, Row>(
             "select job_id, job_type, nullif(group_name, '') as group_name, coalesce(dead_reason, status) as state,
-                    finished_at is not null as is_finished, ready_at is not null as is_parked,
+                    finished_at is not null as is_finished, ready_at is not null as is_parked, group_name is not null as has_turn,
                     group_name is not null and coalesce(ready_at, finished_at) is null as is_admitted,
                     ready_at is not null and greatest(ready_at, enqueued_at) <= now() as is_waiting,
                     enqueued_at > now() - interval '30 min' as is_new,
@@ -194,10 +206,9 @@ impl Judge {
             return;
         }
         for job in self.rows.values().filter(|row| row.is_waiting) {
-            if job.group_name.is_none() || !self.is_held_by_group(job) {
-                let of_group = job.group_name.as_ref().and(self.rules.group_rate);
-                let is_rated = self.is_used_up(self.rules.destination_rate, None)
-                    || self.is_used_up(of_group, job.group_name.as_ref());
+            if !self.is_held_by_group(job) {
+                let is_rated = self.is_used_up(self.rules.destination_rate, |_| true)
+                    || self.is_used_up(self.rules.group_rate, |group| group == job.group_name.as_ref());
                 assert!(
                     is_rated || self.is_kept_back(job),
                     "{job:?} waits for nothing, with {:?}",
@@ -228,14 +239,15 @@ impl Judge {
                 }
                 Turns::Latest => {
                     admitted > 0
-                        || group().any(|row| row.is_waiting && row.is_new && row.job_type == job.job_type)
+                        || group().any(|row| {
+                            row.is_waiting && row.is_new && row.is_debounced() && job.is_debounced()
+                        })
                 }
             }
     }
 
-    /// Whether the rate of this group, or else of the destination, may be. An admission counts a little beyond its period.
-    fn is_used_up(&self, rate: Option<u32>, group: Option<&String>) -> bool {
-        let counts = |of: Option<&String>| group.is_none() || of == group;
+    /// Whether the rate of the groups that `counts` picks may be. An admission counts a little beyond its period.
+    fn is_used_up(&self, rate: Option<u32>, counts: impl Fn(Option<&String>) -> bool) -> bool {
         let recent = self
             .admissions
             .iter()
@@ -255,10 +267,8 @@ impl Judge {
         // One period's worth may have been admitted and not started.
         self.check_rates(&self.starts, &job, 2);
         self.reached.extend((!self.pausing.is_empty()).then_some("paused group"));
-        if job.group_name.is_none() {
-            return;
-        }
-        let group: Vec<_> = self.rows.values().filter(|row| row.group_name == job.group_name).collect();
+        let group: Vec<_> =
+            self.rows.values().filter(|row| row.has_turn && row.group_name == job.group_name).collect();
         assert!(
             group.iter().all(|row| !self.pausing.contains_key(&row.job_id)),
             "{job:?} starts in a paused group"
@@ -268,6 +278,7 @@ impl Judge {
             Turns::Concurrency(jobs) => jobs as usize,
             Turns::InOrder | Turns::Latest => 1,
         };
+        assert!(job.has_turn, "{job:?} starts without a turn");
         let running = group.iter().filter(|row| row.state == "CLAIMED").count() + 1;
         assert!(running <= most, "{job:?} is one of {running} that run");
 
@@ -278,7 +289,7 @@ impl Judge {
                 .is_some_and(|since| since < self.histories[id].admitted);
             held && match self.rules.turns {
                 Turns::InOrder => true,
-                Turns::Latest => row.job_type == job.job_type && !row.is_finished,
+                Turns::Latest => row.is_debounced() && job.is_debounced() && !row.is_finished,
                 _ => false,
             }
         });
@@ -292,11 +303,11 @@ impl Judge {
         self.reached.extend((history.committed > Some(history.enqueued)).then_some("late commit"));
     }
 
-    /// Order is promised where one enqueue has committed before the other begins.
+    /// Order follows the commits. A job without a group may be from before the limit, and then has the position of its enqueue.
     fn is_before(&self, one: &Row, other: &Row) -> bool {
-        self.histories[&one.job_id]
-            .committed
-            .is_some_and(|step| step < self.histories[&other.job_id].enqueued)
+        let History { enqueued, committed, .. } = self.histories[&other.job_id];
+        let numbered = if other.group_name.is_some() { committed.unwrap() } else { enqueued };
+        self.histories[&one.job_id].committed.is_some_and(|step| step < numbered)
     }
 
     /// The group still sees the change that `stale` stood for: a job that is no older has yet to start.
@@ -307,17 +318,14 @@ impl Judge {
                 && matches!(row.state.as_str(), "PENDING" | "RETRY")
                 && !self.is_before(row, stale)
         };
-        assert!(
-            stale.group_name.is_some() && self.rows.values().any(stands_in),
-            "nothing replaces {stale:?}"
-        );
+        assert!(stale.is_debounced() && self.rows.values().any(stands_in), "nothing replaces {stale:?}");
         self.reached.insert("merged");
     }
 
     /// Asserts that the last period has at most `periods` times each rate of `job`; returns whether one is used up.
     fn check_rates(&self, events: &[(u32, Option<String>)], job: &Row, periods: u32) -> bool {
         let recent = || events.iter().filter(|(hour, _)| hour + PERIOD > self.hour);
-        let of_group = recent().filter(|(_, group)| group.is_some() && *group == job.group_name).count();
+        let of_group = recent().filter(|(_, group)| *group == job.group_name).count();
         let rates = [(self.rules.group_rate, of_group), (self.rules.destination_rate, recent().count())];
         let mut is_full = false;
         for (most, count) in

@@ -164,6 +164,8 @@ impl Real {
                     lease_until = lease_until - make_interval(secs => $1),
                     last_requeued_at = last_requeued_at - make_interval(secs => $1),
                     enqueued_at = enqueued_at - make_interval(secs => $1),
+                    requested_at = requested_at - make_interval(secs => $1),
+                    created_at = created_at - make_interval(secs => $1),
                     finished_at = finished_at - make_interval(secs => $1),
                     dismissed_at = dismissed_at - make_interval(secs => $1)",
             "update outbox_event

@@ -4,7 +4,7 @@ use chrono::{TimeDelta, Utc};
 use tailcar::repair::operator::lane::{self, LaneOrder};
 use tailcar::repair::operator::order::Selection;
 use tailcar::repair::operator::run_now::{Waking, run_now};
-use tailcar::{Enqueued, JobRequest, cancel, reschedule};
+use tailcar::{NewJob, cancel, enqueue, reschedule};
 
 use super::Real;
 use super::repair::order;
@@ -13,9 +13,8 @@ use crate::model::subject::{DESTINATION, Slot, hours};
 
 impl Real {
     pub(super) async fn schedule(&self, slot: Slot, hours: i64) -> Outcome {
-        let job = JobRequest::from(slot.new_job()).run_at(Utc::now() + TimeDelta::hours(hours));
-        let job = job.enqueue(&mut self.db.acquire().await.unwrap()).await.unwrap();
-        Outcome::Enqueued(if job.is_new { Enqueued::Created } else { Enqueued::Known })
+        let job = NewJob { run_at: Some(Utc::now() + TimeDelta::hours(hours)), ..slot.new_job() };
+        Outcome::Enqueued(enqueue(&mut self.db.acquire().await.unwrap(), &[job]).await.unwrap()[0])
     }
 
     pub(super) async fn cancel(&self, slot: Slot) -> Outcome {

@@ -17,7 +17,7 @@ const BLOCKED_MAX: i32 = 20;
 impl Reference {
     pub(super) fn enqueue(&mut self, slot: Slot) -> Outcome {
         if self.jobs.contains_key(&slot) {
-            return Outcome::Enqueued(Enqueued::Known);
+            return self.repeat(slot, 0);
         }
         let job = Job {
             status: JobStatus::Pending,
@@ -29,6 +29,7 @@ impl Reference {
             lease: None,
             holder: None,
             enqueued: self.now,
+            requested: (self.now.hour, 0),
             requeued: None,
             requeues: 0,
             blocked: 0,

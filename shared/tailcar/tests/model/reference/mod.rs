@@ -47,6 +47,8 @@ pub struct Job {
     pub lease: Option<Instant>,
     pub holder: Option<usize>,
     pub enqueued: Instant,
+    /// The hour that its writer first asked for, and how many hours ahead that was.
+    pub requested: (i64, i64),
     pub requeued: Option<Instant>,
     pub requeues: i32,
     pub blocked: i32,

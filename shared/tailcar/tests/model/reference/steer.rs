@@ -1,7 +1,7 @@
 //! Scheduling and cancelling, and an operator's ways to hold and to hasten jobs.
 
 use tailcar::job::JobStatus;
-use tailcar::{Cancellation, JobState, Rescheduling};
+use tailcar::{Cancellation, Enqueued, JobState, Rescheduling};
 use testkit::transition::Transition;
 
 use super::{Event, Reference};
@@ -10,14 +10,26 @@ use crate::model::subject::{DESTINATION, Slot};
 
 impl Reference {
     pub(super) fn schedule(&mut self, slot: Slot, hours: i64) -> Outcome {
-        let (is_new, due) = (!self.jobs.contains_key(&slot), self.now.plus(hours.max(0)));
-        let outcome = self.enqueue(slot);
-        if is_new {
-            let job = self.jobs.get_mut(&slot).unwrap();
-            (job.due, job.enqueued) = (due, due);
-            self.events.insert((slot, 0), Event::new(due));
+        let delay = hours.max(0);
+        if self.jobs.contains_key(&slot) {
+            return self.repeat(slot, delay);
         }
+        let (outcome, due) = (self.enqueue(slot), self.now.plus(delay));
+        let job = self.jobs.get_mut(&slot).unwrap();
+        (job.due, job.enqueued, job.requested) = (due, due, (due.hour, delay));
+        self.events.insert((slot, 0), Event::new(due));
         outcome
+    }
+
+    /// Asks for an existing job again, in `delay` hours. Every cancellation here is the service's.
+    pub(super) fn repeat(&self, slot: Slot, delay: i64) -> Outcome {
+        let job = &self.jobs[&slot];
+        let (first_hour, first_delay) = job.requested;
+        let is_on_time =
+            [job.enqueued.hour, first_hour].iter().any(|hour| (hour - self.now.hour).max(0) == delay)
+                || first_delay > 0 && first_delay == delay;
+        let is_known = is_on_time && self.state(slot) != Some(JobState::Cancelled);
+        Outcome::Enqueued(if is_known { Enqueued::Known } else { Enqueued::Conflict })
     }
 
     pub(super) fn cancel(&mut self, slot: Slot) -> Outcome {

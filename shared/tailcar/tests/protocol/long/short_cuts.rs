@@ -131,7 +131,7 @@ async fn job_has_the_same_rows_alone_as_among_others(db: PgPool) {
         ..new_job("full")
     };
     let request = JobRequest::from(job).run_at(DateTime::UNIX_EPOCH + TimeDelta::days(100_000));
-    let rows = "select jsonb_build_array(to_jsonb(job) - 'created_at', to_jsonb(event) - 'sequence')
+    let rows = "select jsonb_build_array(to_jsonb(job) - 'created_at' - 'requested_delay', to_jsonb(event) - 'sequence')
                   from job join outbox_event as event using (job_id)";
 
     let mut written: Vec<Value> = Vec::new();

@@ -80,6 +80,14 @@ async fn job_that_kills_its_worker_costs_each_other_two_attempts_at_most_and_is_
     assert_eq!(text(&db, spared).await, "3");
 }
 
+/// A job with attempts to spare, in the destination of [`Once`].
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Ordinary {}
+
+impl tailcar::Payload for Ordinary {
+    const TYPE: tailcar::JobType = tailcar::JobType::new("ordinary").destination("once");
+}
+
 #[testkit::test(OwnSchema)]
 async fn suspect_holds_back_a_last_attempt_for_ten_leases_another_suspect_for_longer_and_no_other_job(
     db: PgPool,
@@ -90,12 +98,16 @@ async fn suspect_holds_back_a_last_attempt_for_ten_leases_another_suspect_for_lo
     execute(&db, &crash.repeat(2)).await;
     let service = Service::silent();
     let calls = service.pipeline();
-    let jobs = || calls().external(async |_: Job<Once>| anyhow::Ok(()));
+    let jobs = || {
+        calls()
+            .external(async |_: Job<Once>| anyhow::Ok(()))
+            .external(async |_: Job<Ordinary>| anyhow::Ok(()))
+    };
     let worker = Running::spawn(Worker::new(pool(&db, 4), jobs).lease(LEASE).grace(Duration::ZERO));
     service.until_called(1).await;
 
     add(&db, Once {}, 10).await;
-    execute(&db, "select tailcar_enqueue_job('once', key => 'ordinary', max_attempts => 8)").await;
+    execute(&db, "select tailcar_enqueue_job('ordinary', key => 'ordinary', destination => 'once')").await;
 
     until_true(&db, "select bool_and(status = 'SUCCEEDED') from job where job_type = 'once'").await;
     worker.stop().await;

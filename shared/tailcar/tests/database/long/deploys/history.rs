@@ -7,6 +7,7 @@ use chrono::TimeDelta;
 use fastrand::Rng;
 use sqlx::PgPool;
 use tailcar::database::holds::Holds;
+use tailcar::relay::admission::admit;
 use tailcar::relay::burial::find_unroutable;
 
 use super::release::{Declared, NAMES, Release, STACK_HOLDS};
@@ -190,6 +191,10 @@ impl History {
 
     async fn check_burial(&self, at: usize) {
         execute(&self.db, &format!("delete from job; select tailcar_enqueue_job('{}')", NAMES[at])).await;
+        // The first admission may only apply a changed limit.
+        for _ in 0..2 {
+            admit(&self.db, NAMES[at]).await.unwrap();
+        }
         let is_buried = !find_unroutable(&self.db, &[], Duration::ZERO, 1).await.unwrap().is_empty();
         assert_eq!(is_buried, !self.is_of_workers[at], "by a relay that lacks {}", NAMES[at]);
     }

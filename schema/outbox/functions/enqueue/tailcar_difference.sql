@@ -1,0 +1,54 @@
+-- Compares a request with the existing job of the same id. Returns null if the request only repeats it, and otherwise what differs:
+-- TYPE, PAYLOAD, DESTINATION, WINDOW, GROUP, TIME, or CANCELLED if the service itself has cancelled the job. A null destination is
+-- not compared. If the job is gone, it had finished long ago and the janitor has just deleted it, so the result is null.
+--
+-- What an operator has done to the job is no difference, since a redelivered webhook must not fail because of that.
+CREATE OR REPLACE FUNCTION tailcar_difference(
+    id text,
+    job_type text,
+    destination text,
+    payload jsonb,
+    group_name text,
+    run_at timestamp with time zone,
+    dataset text DEFAULT NULL::text,
+    window_start timestamp with time zone DEFAULT NULL::timestamp with time zone,
+    window_generation integer DEFAULT NULL::integer
+)
+ RETURNS text
+ LANGUAGE plpgsql
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+#variable_conflict use_variable
+declare
+    moment constant timestamptz := clock_timestamp();
+    -- Every time in the past means now.
+    due_at constant timestamptz := greatest(run_at, moment);
+    slack  constant interval := '1 minute';
+begin
+    -- The comparisons name their collation, since the variables inherit that of the caller's arguments, which may come from any
+    -- column.
+    return (
+        select case
+            when job.job_type <> job_type collate "C" then 'TYPE'
+            when job.payload <> payload then 'PAYLOAD'
+            when job.destination <> destination collate "C" then 'DESTINATION'
+            when (job.dataset, job.window_start, job.window_generation)
+                 is distinct from (dataset collate "C", window_start, window_generation) then 'WINDOW'
+            when job.requested_at is not null and nullif(job.group_name, '') is distinct from group_name collate "C" then 'GROUP'
+            when job.dead_reason = 'CANCELLED' and job.is_cancelled_by_service then 'CANCELLED'
+            when job.requested_at is not null and not exists (
+                select
+                  from (values (greatest(job.enqueued_at, moment)),
+                               (greatest(job.requested_at, moment)),
+                               -- A retried request for "in three days" names a later instant. Its writer may count the delay from
+                               -- the clock or, as now() does, from the start of the transaction.
+                               (moment + job.requested_delay),
+                               (case when job.requested_delay is not null then now() + (job.requested_at - job.created_at) end))
+                       as matching (instant)
+                 where due_at between instant - slack and instant + slack) then 'TIME'
+        end
+          from job
+         where job.job_id = id collate "C");
+end
+$function$;
