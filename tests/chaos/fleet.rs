@@ -51,6 +51,7 @@ pub async fn run(servers: &Servers, journal: &Journal, seed: u64, jobs: i64) -> 
     use Fault::{Crash, Freeze, Kill, Terminate};
     let mut world = servers.world("workers").await?;
     servers.add_event_queue(&mut world).await?;
+    servers.add_limit(&mut world).await?;
     world.keep_commits().await?;
     ledger::open(&world).await?;
     let mut workers = Workers::new(&world, LEASE);
@@ -106,7 +107,11 @@ impl<'a> Fleet<'a> {
                 return ledger::booking(number);
             }
             let call = Call { milliseconds: random.u64(..200) };
-            if random.bool() { in_some_group(Credit {}, number) } else { in_some_group(call, number) }
+            if random.bool() {
+                in_some_group(Credit {}, number, true)
+            } else {
+                in_some_group(call, number, true)
+            }
         });
         self.workers.add(mixed).await?;
         let step = jobs / (i64::try_from(faults.len())? + 1);

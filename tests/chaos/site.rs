@@ -55,7 +55,11 @@ impl Site {
         consumers: Consumers,
         journal: &Arc<Journal>,
     ) -> Result<Self> {
-        let world = servers.world_with(name, consumers.stack(), RECEIVES_MAX).await?;
+        let mut world = servers.world_with(name, consumers.stack(), RECEIVES_MAX).await?;
+        // Under a limit every job takes a turn, so the other sites have none.
+        if name == "crowd" {
+            servers.add_limit(&mut world).await?;
+        }
         world.keep_commits().await?;
         let endpoint = std::env::var("AWS_ENDPOINT_URL")?;
         Ok(Self {

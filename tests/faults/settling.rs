@@ -44,7 +44,8 @@ async fn stranded_group(servers: &Servers) -> Result<Finding> {
 }
 
 async fn with_group(servers: &Servers, jobs: i64) -> Result<World> {
-    let world = servers.world("settling").await?;
+    let mut world = servers.world("settling").await?;
+    servers.add_limit(&mut world).await?;
     let jobs = (0..jobs).map(|number| JobRequest::from(subject::job("job", number, "quick")).group("acme"));
     enqueue_all(&mut *world.db.acquire().await?, jobs).await?;
     Ok(world)

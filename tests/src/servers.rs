@@ -76,6 +76,12 @@ impl Servers {
         Ok(())
     }
 
+    /// Deploys a limit of two jobs at a time for each group of `world`.
+    pub async fn add_limit(&self, world: &mut World) -> Result<()> {
+        world.is_limited = true;
+        migrate(world).await
+    }
+
     /// Gives `world` what `Profile=on-demand` adds.
     pub async fn add_wake_up_queue(&self, world: &mut World) -> Result<()> {
         world.wake_ups = Some(Queue::plain(&self.sqs, &format!("{}_wake", world.id), 30, None).await?);
@@ -116,6 +122,7 @@ impl Servers {
             events: None,
             received: None,
             wake_ups: None,
+            is_limited: false,
         };
         migrate(&world).await?;
         roles::create_logins(&world.db).await?;

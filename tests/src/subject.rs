@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::{Identity, JobId, JobRequest, JobType, Limit, NewJob, enqueue};
+use tailcar::{Identity, JobId, JobRequest, JobType, Limit, NewJob, Pipeline, enqueue};
 
 use crate::Result;
 
@@ -26,8 +26,16 @@ pub const WATCHED: JobType = job_type("watched");
 /// It has so many attempts that no fault ends it.
 pub const FAILED: JobType = job_type("failed").max_attempts(50);
 
-/// The migration of the test program notes each claim beyond it.
-pub const LIMIT: Limit = Limit::concurrency(2);
+/// The variable that gives [`DESTINATION`] a limit, which then holds back its jobs without a group too.
+pub const IS_LIMITED: &str = "SUBJECT_IS_LIMITED";
+
+/// Adds that limit to `pipeline`, if the variable is set. The migration of the test program notes each claim beyond it.
+pub fn limited_if_asked(pipeline: Pipeline) -> Pipeline {
+    match std::env::var_os(IS_LIMITED) {
+        Some(_) => pipeline.limit(DESTINATION, Limit::concurrency(2)),
+        None => pipeline,
+    }
+}
 
 /// The pipeline's name for a queue of others whose messages become [`Received`] jobs.
 pub const RECEIVED_QUEUE: &str = "others";
@@ -63,9 +71,13 @@ pub fn job(name: &str, number: i64, behave: &str) -> NewJob {
     NewJob::new(&job_type, identity(name, number), payload)
 }
 
-/// Puts every third of many jobs into one of five groups.
-pub fn in_some_group(job: impl Into<JobRequest>, number: i64) -> JobRequest {
-    if number % 3 == 1 { job.into().group(format!("group {}", number % 5)) } else { job.into() }
+/// Puts every third of many jobs into one of five groups. If `is_limited`, each other job gets a group of its own, so that
+/// they do not wait for each other.
+pub fn in_some_group(job: impl Into<JobRequest>, number: i64, is_limited: bool) -> JobRequest {
+    let job = job.into();
+    let own_group = is_limited.then(|| job.id().to_string());
+    let group = if number % 3 == 1 { Some(format!("group {}", number % 5)) } else { own_group };
+    group.into_iter().fold(job, JobRequest::group)
 }
 
 /// The job that one with the behaviour `follow-up` enqueues.

@@ -71,6 +71,8 @@ pub struct World {
     pub received: Option<Queue>,
     /// With it, writers send wake-ups, and a relay that lingers runs on demand.
     pub wake_ups: Option<Queue>,
+    /// Whether its pipeline limits the concurrency of each group.
+    pub(crate) is_limited: bool,
     /// The logs of its processes, and input files written by scenarios.
     pub folder: PathBuf,
     /// Our own connections.
@@ -159,6 +161,7 @@ impl World {
             .chain(received)
             .chain(wake_ups)
             .chain(webhook)
+            .chain(self.is_limited.then(|| (crate::subject::IS_LIMITED, "true".to_owned())))
             .map(|(name, value)| (name.to_owned(), value));
         Environment(servers.chain(own).chain(own_file).collect())
     }

@@ -12,8 +12,8 @@ use handler::{External, Subject};
 use mail::Mail;
 use sqlx::migrate::Migrator;
 use system_tests::subject::{
-    DESTINATION, FAILED, FINISH_MODE, FOLLOW_UP, JOB_TYPE, LIMIT, MAIL, MAIL_PROVIDER, RECEIVED_QUEUE,
-    Received, WATCHED,
+    FAILED, FINISH_MODE, FOLLOW_UP, JOB_TYPE, MAIL, MAIL_PROVIDER, RECEIVED_QUEUE, Received, WATCHED,
+    limited_if_asked,
 };
 use tailcar::serve::{self, ConsumerSettings};
 use tailcar::{Failed, FinishMode, JobType, Pipeline};
@@ -39,11 +39,10 @@ fn pipeline() -> Pipeline {
         mode,
         notes: start.connections(1),
     };
-    let mut pipeline = Pipeline::new()
+    let mut pipeline = limited_if_asked(Pipeline::new())
         .migrations(&MIGRATIONS)
         .transaction(apply_message)
         .receive::<Received>(RECEIVED_QUEUE)
-        .limit(DESTINATION, LIMIT)
         .on_failure(WATCHED.name, FAILED.name);
     for job_type in [FOLLOW_UP, WATCHED, FAILED] {
         pipeline = pipeline.handler_with(job_type, async move |start| Ok(subject(job_type, start)));

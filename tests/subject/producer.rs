@@ -2,7 +2,7 @@
 
 use chrono::{TimeDelta, Utc};
 use sqlx::{PgConnection, PgPool};
-use system_tests::subject::{ATTEMPTS_MAX, DESTINATION, JOB_TYPE, in_some_group, job, job_id};
+use system_tests::subject::{ATTEMPTS_MAX, DESTINATION, IS_LIMITED, JOB_TYPE, in_some_group, job, job_id};
 use tailcar::fault::FaultPoint;
 use tailcar::job::Message;
 use tailcar::periodic::PeriodicJobs;
@@ -10,7 +10,8 @@ use tailcar::{Failed, JobType, NewEvent, Payload, enqueue_all, enqueue_one};
 
 /// Commits `count` jobs with their events, as the product does.
 pub async fn enqueue(db: &PgPool, name: &str, behave: &str, count: i64) -> Result<(), Failed> {
-    let jobs = (0..count).map(|number| in_some_group(job(name, number, behave), number));
+    let is_limited = std::env::var_os(IS_LIMITED).is_some();
+    let jobs = (0..count).map(|number| in_some_group(job(name, number, behave), number, is_limited));
     let mut tx = db.begin().await?;
     enqueue_all(&mut tx, jobs).await?;
     tx.commit().fault_point("subject::commit").await?;

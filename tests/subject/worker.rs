@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use sqlx::{PgConnection, PgPool};
 use system_tests::announcements;
-use system_tests::subject::{DESTINATION, LIMIT};
+use system_tests::subject::{DESTINATION, limited_if_asked};
 use system_tests::workers::{
     BESIDE_STACK, BOOKINGS_A_SECOND, Booking, Call, Credit, Hanger, Killer, KillerFailed, LEASE, Payout,
     WITH_LEDGER,
@@ -25,7 +25,7 @@ pub async fn run(calls: &str) -> Result<(), Failed> {
     let payouts = Arc::clone(&calls);
     let jobs = || {
         let pipeline = if std::env::var_os(WITH_LEDGER).is_some() { ledger() } else { Pipeline::new() };
-        pipeline
+        limited_if_asked(pipeline)
             .external(async move |job: Job<Call>| call(&calls, job.id(), job.payload.milliseconds).await)
             .external(async move |job: Job<Payout>| call(&payouts, job.id(), job.payload.milliseconds).await)
             .external(kill)
@@ -34,7 +34,6 @@ pub async fn run(calls: &str) -> Result<(), Failed> {
             .transaction(hang)
             .timeout(Hanger::TYPE.name, Duration::from_secs(1))
             .transaction(credit)
-            .limit(DESTINATION, LIMIT)
             .leave_to_workers(DESTINATION)
             .event_queue(announcements::QUEUE)
     };

@@ -13,7 +13,7 @@ begin
 end
 $$;
 
--- Claims that made more than two jobs of a group run at once.
+-- Claims that made more than two jobs of a group run at once, under a limit.
 create table subject_excess (job_id text not null);
 create function subject_count_group() returns trigger
     language plpgsql security definer set search_path from current
@@ -23,6 +23,7 @@ begin
     select new.job_id
       from tailcar_outbox.job
      where finished_at is null and (destination, group_name, status) = (new.destination, new.group_name, 'CLAIMED')
+       and exists (select from tailcar_outbox.tailcar_limit where destination = new.destination and concurrency is not null)
     having count(*) > 2;
     return null;
 end

@@ -167,7 +167,6 @@ impl Subjects<'_> {
         self.run("update tailcar_limit set rate = 1000, period = '1 second'").await
     }
 
-    /// One more than the limit allows.
     async fn commit_in_group(&self, behave: &str) -> Result<()> {
         let jobs =
             (10..13).map(|number| JobRequest::from(subject::job(&self.name(), number, behave)).group("acme"));
