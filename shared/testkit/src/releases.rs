@@ -20,7 +20,12 @@ pub fn dump(name: &str) -> String {
 /// Restores a dump into an empty database, as the user of `db`, who then owns it all. Of the dump's roles it creates only
 /// Tailcar's, since the server may be shared with other tests.
 pub async fn restore(db: &PgPool, name: &str) {
-    let dump = dump(name);
+    let mut dump = dump(name);
+    let is_14 = sqlx::query_scalar("select current_setting('server_version_num')::integer < 150000");
+    if is_14.fetch_one(db).await.unwrap() {
+        // The release would not have used this option there.
+        dump = dump.replace(" WITH (security_invoker='true')", "");
+    }
     let (roles, contents) = dump.split_once("-- PostgreSQL database dump\n").unwrap();
     let roles = roles.lines().filter(|line| line.starts_with("CREATE ROLE tailcar_")).map(|create| {
         format!("do $$ begin {create} exception when duplicate_object or unique_violation then null; end $$;")
