@@ -8,7 +8,7 @@ use std::{env, fs};
 
 use tailcar::foreign;
 
-use super::{App, bytecode};
+use super::{App, bytecode, dotenv};
 use crate::Error;
 
 /// The name of the executable that Lambda starts in a custom runtime.
@@ -19,23 +19,23 @@ const DESCRIPTION: &str = "pipeline.json";
 /// The name of a second executable, built for Lambda. The wheels for platforms whose own `tailcar` would not run in Lambda,
 /// such as macOS, install it beside the command.
 const PROGRAM_IN_WHEEL: &str = "tailcar-bootstrap";
-/// The Lambda function that SAM builds after all consumers. Building it also compiles the consumers to bytecode, since SAM
-/// offers no hook that runs after a consumer's build.
+/// The Lambda function that SAM builds after all consumers. Building it also checks the consumers and compiles them to bytecode,
+/// since SAM offers no hook that runs after a consumer's build.
 const BUILT_LAST: &str = "OperatorFunction";
 /// Lambda's runtime `provided.al2023` has glibc 2.34, so the program must not need a newer one.
 const GLIBC_MINOR_MAX: u32 = 34;
 
 /// Runs `tailcar bundle`: writes the program and the pipeline's description into `folder`.
 pub fn write(app: &App, folder: &Path) -> Result<(), Error> {
+    let build = folder.parent().filter(|_| folder.ends_with(BUILT_LAST));
+    build.map_or(Ok(()), dotenv::refuse)?;
     let description = app.describe()?;
     foreign::needs(&description)?;
     let program = program()?;
     fs::create_dir_all(folder)?;
     fs::copy(program, folder.join(PROGRAM))?;
     fs::write(folder.join(DESCRIPTION), description)?;
-    if let Some(build) = folder.parent().filter(|_| folder.ends_with(BUILT_LAST))
-        && let Err(error) = bytecode::add(build)
-    {
+    if let Some(Err(error)) = build.map(bytecode::add) {
         eprintln!(
             "warning: the consumers will have no precompiled bytecode and will start more slowly: {error}"
         );

@@ -18,10 +18,7 @@ const BYTES_MAX: u64 = 200 << 20;
 /// Adds bytecode to each Python consumer in `build`, which is SAM's build folder and has a folder for each
 /// function.
 pub(super) fn add(build: &Path) -> Result<(), Error> {
-    let mut consumers = entries(build)?;
-    consumers.retain(|folder| {
-        folder.to_string_lossy().ends_with("ConsumerFunction") && folder.join("tailcar/function.py").exists()
-    });
+    let consumers = consumers(build)?;
     let Some((first, others)) = consumers.split_first() else { return Ok(()) };
     compile(first)?;
     // Copy the bytecode to the other consumers. They all have the same code, and each compilation takes
@@ -34,6 +31,15 @@ pub(super) fn add(build: &Path) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Returns the folders of the Python consumers in SAM's build folder.
+pub(super) fn consumers(build: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut consumers = entries(build)?;
+    consumers.retain(|folder| {
+        folder.to_string_lossy().ends_with("ConsumerFunction") && folder.join("tailcar/function.py").exists()
+    });
+    Ok(consumers)
 }
 
 fn compile(folder: &Path) -> Result<(), Error> {
@@ -76,7 +82,7 @@ fn has_extension(file: &Path, wanted: &str) -> bool {
     file.extension().is_some_and(|extension| extension == wanted)
 }
 
-fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
+pub(super) fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in entries(folder)? {
         if entry.symlink_metadata()?.is_dir() {

@@ -1,13 +1,14 @@
 //! Support for pipelines in Python. Only their handlers run in Python, and this command does the rest.
 //!
-//! `app` names a pipeline, and starts its interpreter. `consumers` runs the handlers of `tailcar run`. `bundle` and `bytecode`
-//! prepare the Lambda functions during `sam build`. `django` asks Django for its database credentials.
+//! `app` names a pipeline, and starts its interpreter. `consumers` runs the handlers of `tailcar run`. `bundle`, `dotenv` and
+//! `bytecode` prepare the Lambda functions during `sam build`. `django` asks Django for its database credentials.
 
 mod app;
 pub mod bundle;
 mod bytecode;
 mod consumers;
 mod django;
+mod dotenv;
 
 use std::rc::Rc;
 use std::sync::Arc;
