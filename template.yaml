@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: cb6c808c1c87e5ee
+      SchemaHash: e92e57f9afd916cd
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -138,7 +138,7 @@ def in_django(queue: str, flags: str, models: int = 0, max_age: int = 0) -> Entr
     manage = "python bench_service/manage.py"
     jobs = JOBS if max_age else TASKS
     enqueue = [*f"{variables} {manage} shell -v0 -c".split(), f"from shop.tasks import enqueue; list(map(enqueue, range({jobs})))"]
-    worker = f"{manage} tailcar worker" if queue == "Tailcar" else f"celery --app=shop worker {ALONE}"
+    worker = f"{manage} tailcar worker --preload" if queue == "Tailcar" else f"celery --app=shop worker {ALONE}"
     return Entrant(partial(subprocess.check_call, enqueue), [f"{variables} MODELS={models} {worker} {flags}"], jobs)
 
 

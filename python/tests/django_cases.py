@@ -14,7 +14,7 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import close_old_connections, connection, connections, transaction
 from django.test import TestCase, override_settings
-from django.utils import timezone
+from django.utils import timezone, translation
 from shop.models import Order
 from tailcar.django import Django
 from tailcar.django.tasks import Backend, add_tasks, cancel, death, options
@@ -90,6 +90,12 @@ def forks():
 
 
 @task
+def speaks():
+    Order.objects.create(email=translation.get_language())
+    translation.activate("de")
+
+
+@task
 def closes():
     close_old_connections()
     connections.close_all()
@@ -112,16 +118,14 @@ class Tasks(TestCase):
         plain.enqueue("kept", then="raise")
         second_try.enqueue()
 
-        self.assertEqual(
-            [(each.state, str(each.error)) for each in run_queued(pipeline)], [("retrying", "kept"), ("retrying", "once")]
-        )
+        self.assertEqual([(each.state, str(each.error)) for each in run_queued(pipeline)], [("dead", "kept"), ("retrying", "once")])
         self.assertEqual(Order.objects.get().email, "kept")
 
     def test_failed_statement_breaks_neither_the_test_nor_the_next_task(self):
         plain.enqueue("a", then="select 1 / 0")
         plain.using(queue_name="spare").enqueue("b")
 
-        self.assertEqual([each.state for each in run_queued(pipeline)], ["retrying", "succeeded"])
+        self.assertEqual([each.state for each in run_queued(pipeline)], ["dead", "succeeded"])
 
     def test_lifespan_surrounds_the_jobs_on_their_loop(self):
         loops, empty = [], make_dataclass("Empty", [])
@@ -179,7 +183,7 @@ class Tasks(TestCase):
         ends.enqueue(is_cancelled=False)
         forks.enqueue()
 
-        self.assertEqual([each.state for each in run_queued(pipeline)], ["retrying", "retrying", "succeeded"])
+        self.assertEqual([each.state for each in run_queued(pipeline)], ["dead", "dead", "succeeded"])
         self.assertEqual(Path("finished").read_text().split(), ["FAILED", "FAILED", "SUCCESSFUL"])
 
     def test_no_task_succeeds_without_having_run(self):
@@ -190,6 +194,13 @@ class Tasks(TestCase):
 
         self.assertEqual((awaited.state, Order.objects.get().email), ("succeeded", "awaited"))
         self.assertIn("contains `yield`", str(refused.error))
+
+    def test_task_leaves_no_language_to_the_next_or_to_the_test(self):
+        speaks.enqueue(), speaks.enqueue()
+
+        run_queued(pipeline)
+
+        self.assertEqual([*Order.objects.values_list("email", flat=True), translation.get_language()], 3 * ["en-us"])
 
     def test_task_that_closes_connections_leaves_the_tests_open(self):
         closes.enqueue()
@@ -204,9 +215,9 @@ class Tasks(TestCase):
         self.assertRaisesMessage(ImproperlyConfigured, "test_cases.<lambda>", add_tasks, tailcar.Pipeline(Django()), "twins")
 
     def test_bad_arguments_are_refused_and_the_transaction_goes_on(self):
-        for bad in (Order(), float("nan"), "\0", "x" * 1_100_000):
+        for bad in (Order(), {2: None}, float("nan"), "\0", "x" * 1_100_000):
             self.assertRaises((TypeError, ValueError), plain.enqueue, bad)
-        plain.enqueue((1, {2: None}), then=2**70)
+        plain.enqueue((1, {"2": None}), then=2**70)
 
         self.assertEqual([job.payload for job in queued()], [{"args": [[1, {"2": None}]], "kwargs": {"then": 2**70}}])
 

@@ -49,6 +49,12 @@ def plain(context, source, **given):
 
 
 @task
+@options(retry_for=timedelta(hours=1))
+def retried(source, **given):
+    exec(source)
+
+
+@task
 @options(atomic=True)
 def atomic(source, **given):
     exec(source)

@@ -29,7 +29,7 @@ def enter_tenant():
     DJANGO.execute(connection, "set search_path = tenant")
 
 
-def test_write_of_another_thread_is_logged_once_with_the_remedy(outbox, caplog):
+def test_write_of_another_thread_is_refused_and_its_read_is_not(outbox, caplog):
     async def write(job):
         await sync_to_async(close_old_connections)()
         await DjangoEffect.objects.acount()
@@ -39,21 +39,19 @@ def test_write_of_another_thread_is_logged_once_with_the_remedy(outbox, caplog):
     pipeline = handling(lambda job, _: asyncio.run(write(job)))
     assert (outbox.run(pipeline).status, caplog.text) == ("SUCCEEDED", "")
 
-    assert [outbox.run(pipeline, name).effects for name in ("one", "two")] == [1, 1]
+    refused = outbox.run(pipeline, "writes")
 
-    [warning] = caplog.messages
-    assert "another thread's Django connection, outside its job's transaction" in warning
-    assert "make the handler async" in warning
+    assert (refused.dead_reason, refused.effects) == ("OUTSIDE_TRANSACTION", 0)
+    assert "tailcar.outside_transaction()" in refused.last_error
 
 
-def test_write_through_another_alias_is_logged(outbox, caplog):
-    outbox.run(handling(DJANGO.write))
+def test_write_through_an_alias_of_another_database_is_allowed(outbox, empty_url, monkeypatch):
+    pipeline = handling(lambda *_: DJANGO.execute(connections["other"], "create table note (); insert into note default values"))
+    outbox.consumer(pipeline).database.open(patience=0)
+    connections["other"].close()
+    monkeypatch.setattr(connections["other"], "settings_dict", connection.settings_dict | {"NAME": empty_url.rpartition("/")[2]})
 
-    outbox.run(handling(DJANGO.write, using="other"))
-
-    [warning] = caplog.messages
-    assert "Django's database 'default'" in warning
-    assert "using='other'" in warning
+    assert outbox.run(pipeline).status == "SUCCEEDED"
 
 
 def test_async_to_sync_and_closing_old_connections_stay_in_the_job(outbox, caplog):

@@ -44,7 +44,7 @@ def test_info_lines_of_the_service_show_and_those_of_libraries_do_not(tasks, tmp
 
 @pytest.mark.parametrize("settings", [{}, {"LOGGING": OWN_LOGGING}], ids=["default", "root mails"])
 def test_each_attempt_is_signalled_and_logged_once_and_only_the_death_is_mailed(tasks, settings):
-    tasks.add("plain", "1 / 0", attempts=2, in_receiver="write(task_result.status)")
+    tasks.add("retried", "1 / 0", attempts=2, in_receiver="write(task_result.status)")
 
     assert (tasks.run(SETTINGS=json.dumps(settings)), tasks.rows()) == (["DEAD"], ["FAILED"] * 2)
 

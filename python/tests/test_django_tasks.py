@@ -33,12 +33,14 @@ from shop.tasks import task
 def report():
     Order.objects.create(email=f"first {os.environ.get('DATABASE_URL', '')[:7]} {getattr(sys, 'patched', None)}")
 """
-LOGS_IN_A_THREAD = """
-import logging.handlers, queue
-from django.db.models.signals import post_save
-logging.getLogger().addHandler(logging.handlers.QueueHandler(records := queue.Queue()))
-logging.handlers.QueueListener(records, logging.StreamHandler()).start()
-post_save.connect(lambda **_: logging.warning("order saved"), weak=False)
+DRAWS = """
+import random
+from shop.tasks import task
+generator = random.Random()
+
+@task
+def report():
+    Order.objects.create(email=generator.getrandbits(64))
 """
 REPORT = "select tailcar_outbox.tailcar_enqueue_job('shop.views.report', '{}', destination => 'default')"
 EMAILS = "select array(select email from shop_order order by id)"
@@ -81,7 +83,7 @@ def manage(tmp_path, outbox):
 
 
 def test_tasks_are_listed_and_run_inside_a_test_case(manage):
-    assert "Ran 18 tests" in manage("test", "shop")
+    assert "Ran 19 tests" in manage("test", "shop")
 
 
 def test_migrate_installs_as_the_assumed_role_and_later_applies_what_is_missing(manage, outbox, tmp_path):
@@ -144,7 +146,7 @@ def append(file, text):
 
 @pytest.mark.parametrize(
     ("arguments", "processes"),
-    [("worker --processes 1", 2), ("worker --no-preload --processes 1 shop.pipeline", 1), ("run", None)],
+    [("worker --preload --processes 1", 2), ("worker --no-preload --processes 1 shop.pipeline", 1), ("run", None)],
 )
 def test_command_runs_tasks_with_the_login_and_the_setup_of_manage_py(manage, outbox, start, tmp_path, arguments, processes):
     manage("migrate")
@@ -166,17 +168,27 @@ def test_command_runs_tasks_with_the_login_and_the_setup_of_manage_py(manage, ou
     assert (worker.wait(60), outbox.value(IS_LOCAL)) == (0, arguments == "run")
 
 
-@pytest.mark.parametrize(("flags", "is_logged"), [([], True), (["--preload"], False)], ids=["default", "forced"])
-def test_service_whose_import_starts_a_thread_is_preloaded_only_on_request(manage, outbox, start, tmp_path, flags, is_logged):
+def test_worker_forks_only_on_request_so_a_generator_of_the_import_repeats_no_number(manage, outbox, start, tmp_path):
     manage("migrate")
-    append(tmp_path / "shop/views.py", IN_VIEWS + LOGS_IN_A_THREAD)
-    outbox.db.execute(REPORT)
+    append(tmp_path / "shop/views.py", DRAWS)
+    outbox.db.execute(f"{REPORT} from generate_series(1, 2)")
 
-    worker = start(sys.executable, "manage.py", "tailcar", "worker", "--processes=1", *flags, cwd=tmp_path)
+    start(sys.executable, "manage.py", "tailcar", "worker", "--processes=1", "--max-jobs=1", cwd=tmp_path)
 
-    until(lambda: outbox.value(EMAILS) and (not is_logged or "order saved" in (tmp_path / "log").read_text()))
-    said = re.findall("each process imports the service itself.*a fork: (.*?)[.] ", (tmp_path / "log").read_text())
-    assert (said, len(worker.children(recursive=True))) == ((["Thread-1 (_monitor)"], 1) if is_logged else ([], 2))
+    until(lambda: len(outbox.value(EMAILS)) == 2)
+    assert len(set(outbox.value(EMAILS))) == 2
+
+
+def test_patch_of_gevent_in_manage_py_lets_tasks_in_threads_query(manage, outbox, start, tmp_path):
+    manage("migrate")
+    append(tmp_path / "shop/views.py", IN_VIEWS)
+    (tmp_path / "manage.py").write_text(f"from gevent import monkey; monkey.patch_all()\n{(tmp_path / 'manage.py').read_text()}")
+    outbox.db.execute(f"{REPORT} from generate_series(1, 10)")
+
+    start(sys.executable, "manage.py", "tailcar", "worker", "--processes=1", "--threads=5", cwd=tmp_path)
+
+    until(lambda: outbox.value("select every(finished_at is not null) from tailcar_outbox.job"))
+    assert len(outbox.value(EMAILS)) == 10
 
 
 def test_other_commands_need_no_url_and_keep_their_output_and_exit_code(manage, outbox, tmp_path):

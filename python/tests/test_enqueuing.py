@@ -3,7 +3,7 @@
 import asyncio
 import hashlib
 import json
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
@@ -308,14 +308,29 @@ def test_handler_gets_the_values_that_were_enqueued(outbox, payload):
     assert pydantic.TypeAdapter(type(payload)).dump_python(got[0]) == pydantic.TypeAdapter(type(payload)).dump_python(payload)
 
 
-@pytest.mark.parametrize(("exclude_unset", "arrived"), [(True, {"user_id", "extra"}), (False, {"user_id", "extra", "token"})])
-def test_unset_fields_arrive_unset_only_if_the_type_asks_for_it(outbox, exclude_unset, arrived):
-    job_type, pipeline, got = tailcar.JobType("work", Profile, exclude_unset=exclude_unset), tailcar.Pipeline(), []
-    pipeline.external(job_type)(lambda job: got.append(job.payload.model_fields_set))
+class Patch(pydantic.BaseModel, extra="forbid"):
+    name: str | None = None
+    email: str | None = None
+    others: list["Patch"] = []
 
-    outbox.deliver(pipeline, job_type.enqueue(outbox.db, Profile(userId=17, extra=None)).id)
 
-    assert got == [arrived]
+@pytest.mark.parametrize("exclude_unset", [True, False])
+def test_unset_fields_arrive_unset_at_any_depth(outbox, exclude_unset):
+    job_type, pipeline, got = tailcar.JobType("work", Patch, exclude_unset=exclude_unset), tailcar.Pipeline(), []
+    pipeline.around(lambda job: nullcontext(got.append(set(job.payload) - Patch.model_fields.keys())))
+    pipeline.external(job_type)(lambda job: got.append(job.payload.model_dump(exclude_unset=True)))
+    sent = {"name": "Ada", "others": [{"email": None}, {}]}
+
+    outbox.deliver(pipeline, job_type.enqueue(outbox.db, Patch(**sent)).id)
+
+    assert got == [set(), sent]
+
+
+def test_which_fields_were_set_does_not_make_a_repeat_conflict(outbox):
+    job_type = tailcar.JobType("work", Patch)
+    job_type.enqueue(outbox.db, Patch(name="Ada", email=None, others=[]), key="ada")
+
+    assert not job_type.enqueue(outbox.db, Patch(name="Ada"), key="ada").is_new
 
 
 @pytest.mark.parametrize(

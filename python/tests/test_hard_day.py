@@ -106,8 +106,12 @@ def test_scoped_session_carries_nothing_from_one_job_to_another(outbox, host, sc
 
     host.run(SERVICE + SCOPED[scope]())
 
-    assert (host.statuses(), sorted(outbox.value(ROWS))) == ({"SUCCEEDED": 14}, sorted(["taken", "writes", *committed]))
-    assert [error.partition(":")[0].rpartition(".")[2] for error in host.failures()] == ["ConnectionError", "IntegrityError"]
+    assert (host.statuses(), sorted(outbox.value(ROWS))) == ({"SUCCEEDED": 13, "DEAD": 1}, sorted(["taken", "writes", *committed]))
+    assert [error.partition(":")[0].partition(",")[0] for error in host.failures()] == [
+        "ConnectionError",
+        "IntegrityError",
+        "the handler returned without committing a session",
+    ]
     until(lambda: outbox.value(IDLE) == 0, 20)
 
 

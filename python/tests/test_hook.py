@@ -48,18 +48,14 @@ def test_hook_ends_after_the_outcome_is_stored_and_sees_errors_that_no_handler_d
     ]
 
 
-@pytest.mark.parametrize("mischief", ["raises first", "never yields", "swallows", "gives up", "exits"])
-def test_hook_cannot_change_the_outcome(outbox, mischief, caplog):
+@pytest.mark.parametrize("mischief", ["swallows", "gives up", "exits"])
+def test_hook_that_was_entered_cannot_change_the_outcome(outbox, mischief, caplog):
     pipeline = tailcar.Pipeline()
     pipeline.external(WORK)(fail_once)
 
     @pipeline.around
     @contextmanager
     def hook(_):
-        if mischief == "raises first":
-            raise tailcar.Later
-        if mischief == "never yields":
-            return
         try:
             yield
         except ValueError:

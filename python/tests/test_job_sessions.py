@@ -70,7 +70,7 @@ def test_what_a_job_leaves_uncommitted_never_reaches_the_next(outbox, scoped, sh
 
     pipeline = handling(session, (lambda job: write(session, job)) if way == "plain" else awaited)
 
-    assert states(outbox, pipeline, "fails", "forgets", "commits") == ["RETRY", "SUCCEEDED", "SUCCEEDED"]
+    assert states(outbox, pipeline, "fails", "forgets", "commits") == ["RETRY", "DEAD", "SUCCEEDED"]
     assert (outbox.value(ROWS), outbox.value(IDLE)) == (["commits"], 0)
 
 
@@ -78,7 +78,7 @@ def test_flasks_session_is_reset_even_if_the_pipeline_was_not_given_it(outbox, s
     pipeline = tailcar.Pipeline()
     pipeline.external(WORK)(lambda job: write(shop[1], job))
 
-    assert states(outbox, pipeline, "fails", "forgets", "commits") == ["RETRY", "SUCCEEDED", "SUCCEEDED"]
+    assert states(outbox, pipeline, "fails", "forgets", "commits") == ["RETRY", "DEAD", "SUCCEEDED"]
     assert (outbox.value(ROWS), outbox.value(IDLE)) == (["commits"], 0)
 
 
@@ -93,7 +93,7 @@ def test_async_sessions_of_a_handler_and_of_its_tasks_are_separate_and_all_close
         await asyncio.gather(work(job), work(job), return_exceptions=True)
         await work(job)
 
-    assert states(outbox, handling(session, handle), "fails", "forgets", "commits") == ["RETRY", "SUCCEEDED", "SUCCEEDED"]
+    assert states(outbox, handling(session, handle), "fails", "forgets", "commits") == ["RETRY", "DEAD", "SUCCEEDED"]
     assert (outbox.value(ROWS), outbox.value(IDLE)) == (3 * ["commits"], 0)
 
 
@@ -128,27 +128,29 @@ def test_nested_application_context_and_remove_work_as_in_a_request(outbox, shop
 
     def handle(_):
         session.add(Effect(job_id="removed"))
+        session.rollback()
         session.remove()
         session(autoflush=False).add(Effect(job_id="outer"))
         with app.app_context():
             session.add(Effect(job_id="inner"))
             session.commit()
-            session.add(Effect(job_id="torn down"))
+            session.query(Effect).all()
         session.commit()
 
     assert (states(outbox, handling(session, handle), ""), outbox.value(ROWS)) == (["SUCCEEDED"], ["inner", "outer"])
 
 
-def test_hook_shares_the_handlers_session_and_may_commit_it(outbox, scoped):
-    pipeline = handling(scoped, lambda job: scoped.add(Effect(job_id=job.key)))
+def test_hook_may_commit_its_own_rows_but_not_those_of_a_job_that_is_already_done(outbox, scoped):
+    pipeline = handling(scoped, lambda job: job.key == "leaves" and scoped.add(Effect(job_id=job.key)))
 
     @pipeline.around
     @contextmanager
-    def committing(_):
+    def auditing(_):
         yield
+        scoped.add(Effect(job_id="audit"))
         scoped.commit()
 
-    assert (states(outbox, pipeline, "a"), outbox.value(ROWS)) == (["SUCCEEDED"], ["a"])
+    assert (states(outbox, pipeline, "leaves", "reads"), outbox.value(ROWS)) == (["DEAD", "SUCCEEDED"], ["audit"])
 
 
 def test_what_a_hook_leaves_around_a_transaction_handler_never_reaches_the_next_job(outbox, scoped):

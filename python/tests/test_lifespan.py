@@ -191,7 +191,8 @@ def test_handler_that_awaits_its_stop_signal_holds_up_no_other_and_hears_of_a_sh
     assert site.succeeded(site.add("tailcar.stop_signal().wait(0.01)", AWAITS)) == (1, 0)
     worker.terminate()
 
-    assert site.succeeded(job_id) == (1, 0) and "use `await stop.wait_async" in site.log()
+    until(lambda: site.outbox.job(job_id).status == "RETRY")
+    assert site.outbox.job(job_id).attempt_count == 0 and "use `await stop.wait_async" in site.log()
 
 
 def test_plain_lifespan_is_entered_once_for_a_plain_test(tailcar_jobs: JobsFactory, outbox: Outbox) -> None:

@@ -101,6 +101,7 @@ def test_scoped_session_is_the_services_own_again_after_a_job(outbox):
 
     def handle(job, _):
         scoped.add(Effect(job_id=job.id))
+        scoped.rollback()
         scoped.remove()
         commit_and_fail_once(job, scoped)
 
@@ -126,7 +127,7 @@ def test_engine_that_is_not_provably_another_database_gets_the_jobs_connection(o
 
 @pytest.mark.parametrize("kind", ["postgresql", "sqlite"])
 def test_engine_of_another_database_keeps_its_rows_and_the_fixture_shows_them_twice(
-    outbox, tailcar_jobs, empty_url, tmp_path, kind, caplog
+    outbox, tailcar_jobs, empty_url, tmp_path, kind
 ):
     other = engine_for(empty_url) if kind == "postgresql" else sa.create_engine(f"sqlite:///{tmp_path}/other")
     Base.metadata.create_all(other)
@@ -136,7 +137,6 @@ def test_engine_of_another_database_keeps_its_rows_and_the_fixture_shows_them_tw
 
     with other.connect() as db:
         assert (db.scalar(sa.select(sa.func.count(Effect.id))), outbox.value(COUNTS)) == (2, [0, 0])
-    assert caplog.text.count("outside its job's transaction") == 1
 
 
 def test_rows_for_another_database_that_is_away_do_not_go_to_the_jobs(outbox):
@@ -180,7 +180,11 @@ def test_listener_of_the_last_flush_finds_the_jobs_session_in_the_scope(outbox):
 
 def test_factory_may_be_a_context_manager_that_runs_statements(outbox):
     engine, logins = engine_for(outbox.url, isolation_level="SERIALIZABLE"), []
-    sa.event.listen(engine, "connect", lambda *_: logins.append("service"))
+    sa.event.listen(
+        engine,
+        "connect",
+        lambda raw, _: logins.append(raw.info.get_parameters()["application_name"] if LIBPQ == "psycopg" else "tailcar"),
+    )
 
     @contextmanager
     def sessions(**options):
@@ -191,7 +195,7 @@ def test_factory_may_be_a_context_manager_that_runs_statements(outbox):
             session.commit()
 
     assert seen_by_handler(outbox, sessions, sa.text("show transaction_isolation")) == "serializable"
-    assert (outbox.value(COUNTS), logins) == ([0, 1], [])
+    assert (outbox.value(COUNTS), set(logins)) == ([0, 1], {"tailcar"})
 
 
 def test_statement_that_names_its_engine_is_part_of_the_job(outbox):
@@ -317,7 +321,7 @@ def test_engine_s_autocommit_does_not_apply(outbox, options):
 
 
 def test_engine_s_login_does_not_apply_and_its_parameters_stay_hidden(outbox):
-    sessions = sessionmaker(engine_for(url_of(outbox.url).set(username="nobody"), connect_args={"options": "-c role=pg_monitor"}))
+    sessions = sessionmaker(engine_for(url_of(outbox.url).set(username="nobody")))
     divide = sa.text("select length(:mail) / 0").bindparams(mail="ada@example.com")
 
     assert seen_by_handler(outbox, sessions, sa.text("select current_user")) == "postgres"
@@ -334,18 +338,48 @@ def test_engine_s_listeners_hear_the_handlers_statements(outbox):
     assert heard.count("select 17") == 1
 
 
-def test_start_names_the_settings_that_are_ignored_and_no_others(outbox, caplog):
-    engine = engine_for(outbox.url, isolation_level="SERIALIZABLE", execution_options={"postgresql_readonly": True})
+@pytest.mark.parametrize("event", ["connect", "checkout", "begin"])
+def test_listener_that_chooses_the_schema_applies_to_each_job(outbox, event):
+    engine = sa.create_engine(url_of(outbox.url))
 
-    @sa.event.listens_for(engine, "connect")
-    def register_types(*_):
-        pass
+    @sa.event.listens_for(engine, event)
+    def choose_schema(target, *_):
+        if event == "begin":
+            target.exec_driver_sql("set local search_path = tenant")
+        else:
+            # This is how SQLAlchemy's manual does it.
+            autocommit, target.autocommit = target.autocommit, True
+            target.cursor().execute("set search_path = tenant")
+            target.autocommit = autocommit
 
-    outbox.consumer(handling(sessionmaker(engine), commit_and_fail_once))
+    twice(outbox, handling(sessionmaker(engine), commit_and_fail_once))
 
-    assert [message.rpartition(": ")[2] for message in caplog.messages] == [
-        "postgresql_readonly, the listener register_types for connect"
-    ]
+    assert outbox.value(COUNTS) == [0, 1]
+
+
+def test_no_job_is_claimed_if_a_connect_listener_cannot_run_on_the_jobs_connection(outbox):
+    engine = engine_for(outbox.url)
+    sa.event.listen(engine, "connect", lambda raw, _: raw.run_async(print))
+    pipeline, job_id = handling(sessionmaker(engine), commit_and_fail_once), outbox.add()
+
+    with pytest.raises(tailcar.Error, match="connect listener failed"):
+        outbox.consumer(pipeline).database.open(patience=0)
+
+    assert (outbox.deliver(pipeline, job_id), outbox.job(job_id).attempt_count) == ([job_id], 0)
+
+
+def test_second_engine_with_its_own_connect_listener_reads_with_it_and_cannot_write(outbox):
+    main, second, seen = engine_for(outbox.url), engine_for(outbox.url), []
+    sa.event.listen(second, "connect", lambda raw, _: (raw.cursor().execute("set search_path = tenant"), raw.commit()))
+
+    def handle(job, session):
+        session.info["engine"] = second
+        seen.append(session.scalar(sa.text("show search_path")))
+        session.add(Effect(job_id=job.id))
+
+    job = outbox.run(handling(routing(lambda session, _: session.info.get("engine", main)), handle))
+
+    assert (seen, job.dead_reason, outbox.value(COUNTS)) == (["tenant"], "OUTSIDE_TRANSACTION", [0, 0])
 
 
 @pytest.mark.parametrize("is_write", [lambda session, _: session._flushing, lambda _, clause: isinstance(clause, sa.Update)])

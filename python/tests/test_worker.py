@@ -227,11 +227,20 @@ def test_hook_that_kills_its_process_comes_too_late_for_its_job(site):
 def test_stuck_destination_stops_no_other_and_nothing_is_claimed_without_a_process(site, outbox):
     for _ in range(10):
         site.add("wait_at('gate')")
-    site.start(processes=3, destinations="work,other")
+    site.start(processes=2, destinations="work,other")
     site.noted("gate", 2)
 
     assert [site.succeeded(site.add("", OTHER)) for _ in range(3)] == [(1, 1)] * 3
     assert outbox.value("select count(*) from tailcar_outbox.job where destination = 'work' and status <> 'PENDING'") == 2
+
+
+@pytest.mark.parametrize(("processes", "threads"), [(2, 1), (1, 2)])
+def test_one_hung_job_does_not_stop_its_destination(site, processes, threads):
+    site.add("wait_at('gate')", CALLS)
+    site.start(f"--threads={threads}", processes=processes, destinations="work,other")
+    site.noted("gate")
+
+    assert [site.succeeded(site.add("", CALLS)) for _ in range(3)] == [(1, 0)] * 3
 
 
 def test_one_process_alternates_among_destinations(site, outbox):

@@ -21,7 +21,7 @@ The private modules fall into five groups:
   `sqlalchemy` and `django` implement, and `_libpq` hides the differences between psycopg 3 and psycopg2.
 """
 
-from ._errors import Busy, Conflict, Error, GroupBusy, Later, PayloadError, Permanent, Retry, SchemaTooOld
+from ._errors import Busy, Conflict, Error, GroupBusy, Later, PayloadError, Permanent, Retry, SchemaTooOld, Uncommitted
 from ._events import publish, publish_async
 from ._handler import Death, Job
 from ._job_type import JobState, JobType
@@ -30,6 +30,7 @@ from ._pipeline import Pipeline
 from ._received import ReceivedMessage
 from ._request import Enqueued, JobRequest, enqueue_all, enqueue_all_async
 from ._stop import StopSignal, stop_signal
+from ._strays import outside_transaction
 from ._trace import trace_with
 from ._wake import wake, wake_async
 
@@ -52,9 +53,11 @@ __all__ = [
     "Retry",
     "SchemaTooOld",
     "StopSignal",
+    "Uncommitted",
     "connection_parameters",
     "enqueue_all",
     "enqueue_all_async",
+    "outside_transaction",
     "publish",
     "publish_async",
     "stop_signal",

@@ -4,12 +4,11 @@ This module imports a database driver only when it is given a connection of that
 """
 
 import re
-import sys
-from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from ._errors import explaining_old_schema
+from ._errors import Error, explaining_old_schema
 from ._wake import wake, wake_async
 
 T = TypeVar("T")
@@ -26,8 +25,6 @@ class Call(Generic[T]):
     parameters: dict[str, object]
     read: Callable[[Sequence[Any]], T]
     writes: bool = True
-    origins: dict[str, str] = field(default_factory=dict)
-    """What the call writes and which line has asked for it, for the warning if that is never committed. See `from_caller`."""
 
     def run(self, db: Any) -> T:
         with explaining_old_schema():
@@ -53,6 +50,8 @@ class Call(Generic[T]):
             from ._sqlalchemy.writing import execute
 
             return execute(db, self)
+        if self.writes and _is_djangos(db):
+            _require_callers_transaction(db)
         with _cursor(db) as cursor:
             cursor.execute(self.in_percent_style(), self.parameters)
             return cursor.fetchone()
@@ -85,12 +84,24 @@ class Call(Generic[T]):
         return self._row(db)
 
 
-def from_caller(written: Iterable[str]) -> dict[str, str]:
-    """Maps each description, such as `a job of the type welcome`, to the file and line from which Tailcar was called."""
-    frame = sys._getframe(1)
-    while frame.f_back and str(frame.f_globals.get("__name__")).partition(".")[0] in ("tailcar", "contextlib"):
-        frame = frame.f_back
-    return dict.fromkeys(written, f"{frame.f_code.co_filename}:{frame.f_lineno}")
+def _require_callers_transaction(db: Any) -> None:
+    """Raises if the caller's transaction is on another of Django's databases, so that the call would commit by itself."""
+    from django.db import connections
+
+    from ._attempt import is_outside
+
+    def is_in_transaction(database: Any) -> bool:
+        # The transactions of a `TestCase` do not exist in production.
+        if blocks := database.atomic_blocks:
+            return not all(getattr(block, "_from_testcase", False) for block in blocks)
+        return database.connection is not None and not database.autocommit
+
+    if not is_in_transaction(db) and not is_outside.get():
+        for other in filter(is_in_transaction, connections.all(initialized_only=True)):
+            raise Error(
+                f"this call cannot join the transaction on the database {other.alias!r}, since the outbox is in {db.alias!r}: make "
+                f"it in transaction.on_commit(…, using={other.alias!r}), or in `with tailcar.outside_transaction():`"
+            )
 
 
 def _cursor(db: Any) -> Any:

@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 from ._handler import Death, Job
 from ._job_type import JobType
+from ._payload import untyped
 
 P = TypeVar("P")
 
@@ -56,7 +57,7 @@ class Claim:
         return self._with(job_type._codec.decode(self.payload))
 
     def untyped_job(self) -> Job[dict[str, Any]]:
-        return self._with(json.loads(self.payload))
+        return self._with(untyped(self.payload))
 
     def _with(self, payload: P) -> Job[P]:
         tick, counts = self._tick(), (self.attempt, self.max_attempts, self.deferrals)

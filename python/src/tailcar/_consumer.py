@@ -15,10 +15,10 @@ from . import _log
 from ._claim import CLAIM, CLAIM_UNLESS_PAUSED, Claim
 from ._deadline import Deadline, Stopped
 from ._driver import CallbackFailed
-from ._errors import Blocked, Later, causes, sqlstate
+from ._errors import CLAIM_LOST, Blocked, Later, causes, sqlstate
 from ._failure import OUTBOX_LOST, Failure, explain, has_lost_outbox, is_obstacle
 from ._handler import Handler
-from ._runner import Runner
+from ._runner import Runner, in_new_context
 from ._sandbox import Sandbox
 from ._stop import StopSignal
 from ._worker.thread_clock import ThreadClock
@@ -28,7 +28,6 @@ FAIL = """select action, state from tailcar_outbox.tailcar_fail(
               (select %s::text from tailcar_outbox.tailcar_name_host(%s)), %s::uuid, %s, %s, %s::interval, %s)"""
 FINISH_ALONE = "select tailcar_outbox.tailcar_finish_alone(%s, %s::uuid)"
 SHORT_PAUSE = "select coalesce(date_part('epoch', tailcar_outbox.tailcar_short_pause(%s, %s::interval)), 0)"
-CLAIM_LOST = "TC001"
 NO_HANDLER = "UNKNOWN_JOB_TYPE"
 
 End = Literal["unclaimed", "done", "retried", "deferred", "released", "dead", "lost"]
@@ -124,6 +123,7 @@ class Consumer(Runner):
         handler = self._pipeline._handlers.get(job_type or "")
         return handler is not None and handler.has_transaction
 
+    @in_new_context
     def run(self, claim: Claim, deadline: Deadline, on_end: Callable[[BaseException | None], None]) -> DeliveryResult:
         """Runs a claimed job in this thread. `on_end` gets its error before that is recorded, or `None` after its success."""
         handler = self.handler_of(claim)
@@ -145,6 +145,7 @@ class Consumer(Runner):
             on_end(None)
             return DeliveryResult(False, "done", result.error)
 
+    @in_new_context
     def run_in_thread(self, claim: Claim, clock: ThreadClock, report: Callable[[BaseException | None], None]) -> None:
         """Runs a claimed job that has no transaction. `report` must have the main thread pass the job's error to `record`."""
         handler = self.handler_of(claim)

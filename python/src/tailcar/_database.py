@@ -68,10 +68,10 @@ class Database:
             on_error.callback(connection.close)
             self.set_up(connection.link.raw)
             connection.local_settings = self._local_settings
-            if previous:
+            if self._lends and previous:
                 connection.follow(previous)
             elif self._lends:
-                connection.check_fence()
+                connection.prepare_lending()
             on_error.pop_all()
         return connection
 
@@ -165,7 +165,7 @@ class Database:
                     at_end.enter_context(self._connection.withheld())
                 with suppress(Exception):
                     self._driver._begin_external()
-            at_end.callback(self._end_job)
+            at_end.callback(self._end_job, was_lent=has_transaction)
             yield
 
     @contextmanager
@@ -179,10 +179,10 @@ class Database:
             with suppress(Exception):
                 self._driver._end_job()
 
-    def _end_job(self) -> None:
+    def _end_job(self, *, was_lent: bool) -> None:
         """Closes each session that is unfit for the next job, or that the service's settings would close after a web request.
 
-        This never raises, and waits only briefly.
+        It resets the others, and never raises.
         """
         if (connection := self._connection) and not connection.is_ready():
             # Close a connection that a handler has left unusable. An open transaction would keep its locks until the next job.
@@ -190,6 +190,11 @@ class Database:
         elif connection and connection.is_obsolete():
             close_and_wait(connection.link.raw, self.close)
             self._previous = connection
+        elif connection and was_lent:
+            try:
+                connection.reset()
+            except Exception:
+                self.close()
         with suppress(Exception):
             self._driver._end_job()
 

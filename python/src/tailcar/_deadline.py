@@ -100,16 +100,17 @@ def interrupted() -> Stopped:
     return Stopped("it was stopped by its worker", is_own_fault=False)
 
 
+def require_not_stopped() -> None:
+    """Raises if the running handler was told to stop. Its work may be cut short, although it has returned."""
+    if (stop_signal := _stop.current())._was_told:
+        raise stop_signal._interruption or interrupted()
+
+
 @contextmanager
 def _alarm(seconds: float, error: Stopped) -> Iterator[None]:
     stop_signal = _stop.current()
-
-    def stop(*_: object) -> None:
-        stop_signal._set()
-        raise error
-
     try:
-        former, is_main_thread = signal.signal(signal.SIGALRM, stop), True
+        former, is_main_thread = signal.signal(signal.SIGALRM, lambda *_: stop_signal._interrupt(error)), True
     except ValueError:
         # Python delivers signals only to the main thread, so in any other thread the time limit cannot be enforced. Comparing with
         # `threading.main_thread` instead would go wrong once eventlet has patched that module.

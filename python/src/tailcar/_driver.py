@@ -13,14 +13,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from typing import Any, Generic, TypeVar
 
-from . import _flask
+from . import _strays
 from ._errors import Error
 from ._fence import fenced
 from ._handler import Handler, Isolation, Job
-from ._hook import AttemptResult
 from ._libpq import Link, close_and_wait, commits_at_once, connect, libpq
 from ._login import Login
 from ._loop import Awaiter, Loop
+from ._session_reset import Baseline
 
 Db = TypeVar("Db")
 Parameters = Sequence[object] | Mapping[str, object]
@@ -38,6 +38,10 @@ class Connection(ABC):
 
     Tailcar's own statements bypass the ORM, which would refuse them after an error, or log them as the service's.
     """
+
+    identity: _strays.Identity
+    """Which database this is. `prepare_lending` or `follow` sets it, if a handler has a transaction."""
+    _baseline: Baseline
 
     def __init__(self, link: Link) -> None:
         self.link = link
@@ -99,7 +103,15 @@ class Connection(ABC):
 
         A service that reconnects for each job would otherwise query them each time.
         """
-        self.default_isolation = previous.default_isolation
+        self.default_isolation, self.identity, self._baseline = previous.default_isolation, previous.identity, previous._baseline
+
+    def prepare_lending(self) -> None:
+        self.check_fence()
+        self.identity, self._baseline = _strays.Identity.read(self.link.cursor()), Baseline.read(self.link.cursor())
+
+    def reset(self) -> None:
+        """Removes what a handler has left in the session."""
+        self._baseline.restore(self.link.cursor())
 
     def check_fence(self) -> None:
         """Raises if the installed packages would let a handler write outside its job's transaction. See `_fence`."""
@@ -159,13 +171,9 @@ class Driver(ABC, Generic[Db]):
         """Whether the ORM would have to log in for the first query of a handler that this thread starts now."""
         return False
 
-    def _around_job(self, result: AttemptResult, *, is_alone: bool, in_test: bool) -> AbstractContextManager[None]:
-        """Wraps an attempt and the user's hook, so that nothing which they leave in the ORM's session reaches another job.
-
-        `is_alone` says that no other job runs in this process meanwhile, and `in_test` that the pytest fixture runs the job.
-        """
-        registry = _flask.registry()
-        return registry.around_job(result, is_alone=is_alone, in_test=in_test) if registry else nullcontext()
+    def _around_job(self) -> AbstractContextManager[None]:
+        """Wraps an attempt and the user's hook, for what the ORM keeps outside its database sessions."""
+        return nullcontext()
 
     def _begin_external(self) -> None:
         """Prepares the ORM for a handler that has no transaction. It is called before the user's `Pipeline.around` hook."""
@@ -198,7 +206,7 @@ class Psycopg(Driver[Any]):
 
 class _Plain(Connection):
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
-        with fenced(self.link) as fence:
+        with fenced(self.link) as fence, _strays.refusing(_strays.Lent(self.identity)):
             if inspect.isawaitable(handler(job, self.link.lend(fence))):
                 raise _cannot_be_async(handler)
 

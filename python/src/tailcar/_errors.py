@@ -7,6 +7,7 @@ from datetime import timedelta
 UNDEFINED_FUNCTION = "42883"
 UNDEFINED_SETTING = "42704"
 UNDEFINED_SCHEMA = "3F000"
+CLAIM_LOST = "TC001"
 
 
 class Error(Exception):
@@ -19,6 +20,10 @@ class PayloadError(Error, ValueError):
 
 class Conflict(Error):
     """The request differs from the job with its key, or your service has cancelled that job. The transaction can go on."""
+
+
+class Uncommitted(Error):
+    """A SQLAlchemy session was closed without a commit or a rollback, and its only changes were Tailcar's, such as a job."""
 
 
 class SchemaTooOld(Error):

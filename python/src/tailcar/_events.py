@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
 from . import _trace
-from ._call import Call, from_caller
+from ._call import Call
 
 PUBLISH = "select tailcar_outbox.tailcar_publish(:queue, :body, cast(cast(:attributes as text) as json), :ordering_key, :id)"
 PUBLISH_TRACED = f"{PUBLISH} from set_config('tailcar.trace_header', :trace, true)"
@@ -56,9 +56,9 @@ def _publishing(
     parameters: dict[str, object] = {"queue": queue, "body": body, "attributes": written, "ordering_key": ordering_key, "id": id}
     if trace := _trace.current():
         parameters["trace"] = trace
-    sql, origins = PUBLISH_TRACED if trace else PUBLISH, from_caller([f"an event for the queue {queue}"])
+    sql = PUBLISH_TRACED if trace else PUBLISH
     try:
-        yield Call(sql, parameters, lambda row: row[0], origins=origins)
+        yield Call(sql, parameters, lambda row: row[0])
     except Exception as error:
         texts = (queue, body, ordering_key, id, *(text for pair in dict(attributes or {}).items() for text in pair))
         if any(re.search("[\0\ud800-\udfff]", str(text)) for text in texts):

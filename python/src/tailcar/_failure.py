@@ -15,7 +15,7 @@ from ._errors import Blocked, Busy, Conflict, GroupBusy, Later, PayloadError, Pe
 from ._events import UNSENDABLE
 from ._frames import last_frames
 from ._libpq import libpq
-from ._masking import mask_urls
+from ._masking import mask
 
 # These SQLSTATE classes are transient. 08 is a connection error, and 53 a lack of memory, disk or connections on the server.
 TRANSIENT_CLASSES = ("08", "53")
@@ -47,6 +47,8 @@ TEXT_MAX = 2000
 # This attribute is set on an error that an ORM raised because it lost its connection to the outbox's database, or could not open
 # one.
 OUTBOX_LOST = "_tailcar_outbox_lost"
+# This attribute is set on the error of a Django task that has not asked for retries. Its job dies with the reason `TASK_FAILED`.
+NOT_RETRIED, TASK_FAILED = "_tailcar_not_retried", "TASK_FAILED"
 
 
 @dataclass(frozen=True)
@@ -66,6 +68,7 @@ class Failure:
         the outermost error decides.
         """
         text = explain(error)
+        is_final = any(hasattr(cause, NOT_RETRIED) for cause in causes(error))
         for cause in causes(error):
             match cause:
                 case Permanent():
@@ -86,12 +89,16 @@ class Failure:
                     return cls("permanent", text, reason="JOB_CONFLICT")
                 case CutOff() if not cause.is_own_fault:
                     return cls("blocked", text, reason="DEADLINE")
+                case Stopped(is_own_fault=True) if is_final:
+                    break
                 case Stopped():
                     return cls("transient", text) if cause.is_own_fault else cls("blocked", text, reason="SHUTDOWN")
                 case Blocked():
                     return cls("blocked", text)
                 case _ if reason := _refusal(cause):
                     return cls("permanent", text, reason=reason)
+        if is_final:
+            return cls("permanent", text, reason=TASK_FAILED)
         # A lost connection costs the job no attempt only if it was a connection to the outbox's database. Any other database is
         # just another service that the handler calls, and its outage is an ordinary transient failure.
         if is_obstacle(error) and (_spares_connection(error) or has_lost_outbox(error) or is_outbox_lost()):
@@ -120,7 +127,7 @@ def has_lost_outbox(error: BaseException) -> bool:
 
 
 def explain(error: BaseException) -> str:
-    """Returns the messages of `error` and of its causes as one text that PostgreSQL can store, with its URLs masked."""
+    """Returns the messages of `error` and of its causes as one text that PostgreSQL can store, with quoted values masked."""
     text = ""
     for cause in causes(error):
         try:
@@ -131,7 +138,7 @@ def explain(error: BaseException) -> str:
         # Skip a message that the text has already, since an ORM's error quotes the driver's error that caused it.
         if not message or message not in text:
             text += ": " + (message if is_ours and message else f"{type(cause).__name__}: {message}".removesuffix(": "))
-    return _storable(mask_urls(text.removeprefix(": ")))
+    return _storable(mask(text.removeprefix(": ")))
 
 
 def _refusal(error: BaseException) -> str | None:

@@ -4,7 +4,7 @@ Such a process shares its parent's connections. If it returned into Tailcar's co
 """
 
 import os
-from collections.abc import Awaitable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 
 
@@ -21,8 +21,3 @@ def ending_forks() -> Iterator[None]:
     finally:
         if os.getpid() != process:
             os._exit(status)
-
-
-async def await_ending_forks(awaitable: Awaitable[object]) -> object:
-    with ending_forks():
-        return await awaitable

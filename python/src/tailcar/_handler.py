@@ -9,7 +9,8 @@ from datetime import datetime, timedelta
 from types import EllipsisType
 from typing import Any, Generic, Literal, TypeVar, get_args
 
-from ._forks import await_ending_forks, ending_forks
+from . import _attempt
+from ._forks import ending_forks
 from ._job_type import JobType, whole_seconds
 
 P = TypeVar("P")
@@ -78,7 +79,6 @@ class Handler:
 
     Otherwise it runs a job in another destination than its type's only if neither a group nor a limit is involved.
     """
-    warned_of: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         parameters = ("job", "db") if self.has_transaction else ("job",)
@@ -109,7 +109,10 @@ class Handler:
         # A decorator can hide a generator function from the check in `__post_init__`, so check the result too.
         if inspect.isgenerator(returned) or inspect.isasyncgen(returned):
             raise self._yields()
-        return await_ending_forks(returned) if inspect.isawaitable(returned) else returned
+        if inspect.isawaitable(returned):
+            return _attempt.finish_async(returned)
+        _attempt.finish()
+        return returned
 
     def describe(self) -> dict[str, object]:
         timeout = self.timeout.total_seconds() if self.timeout else None
@@ -122,13 +125,6 @@ class Handler:
 
     def check_payload(self, job: Job[Any]) -> None:
         """Raises `PayloadError` if the payload has been decoded, but the user's function cannot be called with it."""
-
-    def has_returned(self, job: Job[Any]) -> bool:
-        """Whether the user's function has already returned in this attempt, so that a later error must not fail the job.
-
-        This can be true only for a Django task, whose signals are sent after its function has returned.
-        """
-        return False
 
     def report_death(self, record: logging.LogRecord) -> None:
         """Receives the log record of a job's death, for a framework such as Django that has its own way to notify people."""

@@ -1,4 +1,4 @@
-"""Runs the user's hook (`Pipeline.around`) around an attempt. Nothing that the hook raises or swallows affects the job."""
+"""Runs the user's hook (`Pipeline.around`) around an attempt. Once it is entered, the hook cannot affect the job."""
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager
@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from . import _log
+from ._attempt import Attempt
 from ._claim import Claim
 from ._handler import Job
 
@@ -19,7 +20,7 @@ class AttemptResult:
 
 
 @contextmanager
-def around(hook: Hook | None, claim: Claim, result: AttemptResult) -> Iterator[None]:
+def around(hook: Hook | None, claim: Claim, attempt: Attempt, result: AttemptResult) -> Iterator[None]:
     """Runs the block inside `hook`, the context manager that the user has registered with `Pipeline.around`.
 
     If the attempt fails, the caller stores the exception in `result`, so that the hook sees it on exit.
@@ -28,21 +29,20 @@ def around(hook: Hook | None, claim: Claim, result: AttemptResult) -> Iterator[N
     outcome.
     """
     entered = ExitStack()
-    if hook:
-        with _logging_errors(claim, result):
+    try:
+        if hook:
             entered.enter_context(hook(claim.untyped_job()))
+    except BaseException as error:
+        # The hook may be what confines the job to its tenant, so the handler must not run without it.
+        attempt.refuse(error)
     try:
         yield
     finally:
-        with _logging_errors(claim, result), entered:
-            if result.error is not None:
-                raise result.error
-
-
-@contextmanager
-def _logging_errors(claim: Claim, result: AttemptResult) -> Iterator[None]:
-    try:
-        yield
-    except BaseException as error:
-        if error is not result.error:
-            _log.hook_failed(claim, error)
+        attempt.has_started = False
+        try:
+            with entered:
+                if result.error is not None:
+                    raise result.error
+        except BaseException as error:
+            if error is not result.error:
+                _log.hook_failed(claim, error)

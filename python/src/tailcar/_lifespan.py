@@ -5,10 +5,13 @@ A task group also ends it early if one of its tasks fails. No job starts while t
 """
 
 import asyncio
+import decimal
 import inspect
 import logging
 from collections.abc import Callable, Iterator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, ExitStack, contextmanager, suppress
+from contextvars import Context, ContextVar, copy_context
+from typing import Any
 
 from ._errors import Blocked
 from ._failure import explain
@@ -17,6 +20,8 @@ from ._loop import Loop, outliving_jobs
 log = logging.getLogger("tailcar")
 
 MakeLifespan = Callable[[], AbstractContextManager[object] | AbstractAsyncContextManager[object]]
+
+Variables = dict[ContextVar[Any], object]
 
 FORM = "a lifespan must take no arguments and return a context manager (use @contextmanager or @asynccontextmanager)"
 
@@ -41,6 +46,7 @@ class Lifespan:
         self._entered: ExitStack | None = None
         self._error: BaseException | None = None
         """Why an async lifespan has ended."""
+        self.variables: Variables = {}
 
     def is_due(self) -> bool:
         """Whether `enter` has to be called before the next job."""
@@ -56,7 +62,9 @@ class Lifespan:
             if isinstance(manager, AbstractAsyncContextManager):
                 self._loop.run(self._start(manager, entered))
             elif isinstance(manager, AbstractContextManager):
+                before = copy_context()
                 entered.enter_context(manager)
+                self.variables = _set_since(before)
             else:
                 raise TypeError(f"{FORM}, but it returned {manager!r}")
         except BaseException as error:
@@ -111,8 +119,10 @@ class Lifespan:
         entered.callback(lambda: None if holder.done() else self._loop.run(end()))
 
     async def _hold(self, manager: AbstractAsyncContextManager[object], begun: asyncio.Future[None], ending: asyncio.Event) -> None:
+        before = copy_context()
         try:
             async with manager:
+                self.variables = _set_since(before)
                 begun.set_result(None)
                 # Exit normally after a cancellation too, since many lifespans clean up after their `yield` without a `finally`.
                 with suppress(asyncio.CancelledError):
@@ -125,3 +135,19 @@ class Lifespan:
             self._error = error
         if self._error and begun.done() and not ending.is_set():
             log.error("the pipeline's lifespan exited early: %s", explain(self._error), exc_info=self._error)
+
+
+def new_context(variables: Variables) -> Context:
+    """Returns the context for one attempt: a copy of the current one, with the `variables` that the lifespan has set."""
+    context = copy_context()
+    for variable, value in variables.items():
+        context.run(variable.set, value)
+    # `decimal` changes the object in its variable, instead of setting the variable.
+    context.run(decimal.setcontext, context.run(decimal.getcontext).copy())
+    return context
+
+
+def _set_since(before: Context) -> Variables:
+    return {
+        variable: value for variable, value in copy_context().items() if variable not in before or before[variable] is not value
+    }

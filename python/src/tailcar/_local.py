@@ -16,13 +16,11 @@ from queue import SimpleQueue
 from typing import Any, TextIO
 
 from . import _app, _batch, _green, _output, _start_failure
-from ._command import HANDOVER
 from ._consumer import Consumer
 from ._deadline import Deadline
 from ._errors import Error
 from ._failure import explain
 from ._login import Login
-from ._preload.leftovers import Leftovers
 
 log = logging.getLogger("tailcar")
 
@@ -65,11 +63,8 @@ def _limit_exit(code: int) -> None:
 
 
 def _describe(app: str) -> object:
-    # `manage.py tailcar worker` by default imports the service once and forks its processes from that. Find out whether that is
-    # safe: if the import below leaves threads or connections behind, `fork_hazard` tells the worker not to fork.
-    leftovers = Leftovers() if json.loads(os.environ.get(HANDOVER, "{}")).get("preloads_by_default") else None
     try:
-        description = _app.load_for_command(app).pipeline._describe()
+        return _app.load_for_command(app).pipeline._describe()
     except ModuleNotFoundError as error:
         # If the pipeline's module exists and one of its own imports is missing, keep the traceback, which shows where.
         if not f"{app.partition(':')[0]}.".startswith(f"{error.name}."):
@@ -77,7 +72,6 @@ def _describe(app: str) -> object:
         raise Error(
             f"{error}: pass a dotted module path, such as shop.jobs, that is importable from the current directory"
         ) from None
-    return description | {"fork_hazard": leftovers.reason_not_to_fork()} if leftovers else description
 
 
 def _consume(app: str, responses: TextIO) -> None:

@@ -1,7 +1,7 @@
-"""Masks the passwords and query values in the URLs of an error, before it is stored or logged.
+"""Masks the values that libraries quote in an error, before it is stored or logged.
 
-HTTP clients and database drivers quote the URL that failed, with its API key or password. `tests/masking.toml` has the cases, which
-the Rust library is tested against too.
+HTTP clients and database drivers quote the URL that failed, with its API key or password. `tests/masking.toml` has those cases,
+which the Rust library is tested against too. SQLAlchemy, PostgreSQL and pydantic quote the data that they have refused.
 """
 
 import logging
@@ -22,9 +22,28 @@ BEFORE_QUERY = re.compile(r"[^/]*/[^?#]*[?#]")
 HTTP_LOGIN = re.compile(r"(https?://)[^/?#]*@", re.IGNORECASE | re.ASCII)
 # A colon that is not followed by a port.
 BEFORE_PASSWORD = re.compile(r"://[^/?#:\[]*:(?![0-9]+[/?#])")
+# Each pattern's group is kept, and the rest is a value. That may contain any character, so it is taken to reach as far as it could.
+QUOTED_VALUES = [
+    re.compile(pattern)
+    for pattern in (
+        r"(\[(?:SQL )?parameters: ).*(?=\])",
+        r"(input_value=).*(?=, input_type=)",
+        r"(?s)(Failing row contains \().*(?=\)\.)",
+        r"(?s)(\b[Kk]ey \(.*?\)=\().*(?=\) (?:already exists|is not present|is still referenced|is duplicated)|\)\.)",
+        r'(?s)((?:invalid input (?:syntax|value) for [^:]+|out of range|malformed \w+ literal): ").*?(?="(?:$|\n|\\n))',
+        r'(\bvalue ").*(?=" is out of range)',
+        r'(DETAIL:  Token ").*(?=" is invalid)',
+        r"(invalid input for query argument \$\d+: ).*",
+        # Django and psycopg2 put the parameters into the statement, of which PostgreSQL quotes the line that failed.
+        r"(\bLINE \d+: ).*",
+        r"(CONTEXT:  (?:COPY|JSON data)[^:\n]*: ).*",
+    )
+]
 
 
-def mask_urls(text: str) -> str:
+def mask(text: str) -> str:
+    for pattern in QUOTED_VALUES:
+        text = pattern.sub(rf"\1{MASK}", text)
     return WORD.sub(lambda word: _mask_word(word[0]), text)
 
 
@@ -50,7 +69,7 @@ def _mask_login(url: str) -> str:
 
 def mask_record(record: logging.LogRecord) -> bool:
     """A logging filter that masks the record's message and its exception."""
-    if (masked := mask_urls(record.getMessage())) != record.getMessage():
+    if (masked := mask(record.getMessage())) != record.getMessage():
         record.msg, record.args = masked, ()
     if record.exc_info and (error := record.exc_info[1]):
         safe = _masked(error)
@@ -72,7 +91,7 @@ def masking_errors() -> Iterator[None]:
 def _masked(error: BaseException) -> BaseException:
     """Returns `error`, or a copy if its traceback would show a secret. The original stays as it is, since the hook gets it too."""
     text = "".join(format_exception(error))
-    return error if mask_urls(text) == text else _copy(error, {})
+    return error if mask(text) == text else _copy(error, {})
 
 
 def _copy(error: BaseException, copies: dict[int, BaseException]) -> BaseException:
@@ -85,12 +104,12 @@ def _copy(error: BaseException, copies: dict[int, BaseException]) -> BaseExcepti
     # A member of a group may have the group as its context.
     copies[id(error)] = copy
     with suppress(Exception):
-        copy.args = (mask_urls(str(error)),)
+        copy.args = (mask(str(error)),)
     if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup):  # noqa: F821
         members = [_copy(member, copies) for member in error.exceptions]
-        copy = copies[id(error)] = type(kind.__name__, (BaseExceptionGroup,), names)(mask_urls(error.message), members)  # noqa: F821
+        copy = copies[id(error)] = type(kind.__name__, (BaseExceptionGroup,), names)(mask(error.message), members)  # noqa: F821
     if notes := getattr(error, "__notes__", None):
-        vars(copy)["__notes__"] = [mask_urls(str(note)) for note in notes]
+        vars(copy)["__notes__"] = [mask(str(note)) for note in notes]
     chained = (error.__cause__, error.__context__)
     copy.__cause__, copy.__context__ = (None if each is None else _copy(each, copies) for each in chained)
     copy.__suppress_context__ = error.__suppress_context__

@@ -6,6 +6,7 @@ A payload is stored as `jsonb`. If the handler would not get the same values bac
 import dataclasses
 import json
 import math
+from collections.abc import Iterator
 from datetime import datetime, timezone
 from decimal import Decimal
 from functools import cached_property, partial
@@ -19,6 +20,9 @@ P = TypeVar("P")
 
 BYTES_MAX = 1024 * 1024
 COMPACT = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+# This key is stored beside the payload's own. It lists the fields that were not set in each pydantic model, by the model's path.
+# The database leaves it out when it compares two requests with the same key.
+UNSET = "tailcar:unset"
 
 
 class Codec(Generic[P]):
@@ -52,6 +56,8 @@ class Codec(Generic[P]):
             text = COMPACT.encode(plain)
             if len(text) <= BYTES_MAX:
                 text = _json(plain, dump())
+                if not self._exclude_unset and plain and isinstance(plain, dict) and (unset := _unset(payload)):
+                    text = f'{{"{UNSET}":{COMPACT.encode(unset)},{text[1:]}'
             size = len(text.encode())
         except ValueError as error:
             raise PayloadError(f"the payload cannot be serialized as JSON: {error}") from None
@@ -65,6 +71,14 @@ class Codec(Generic[P]):
         return text
 
     def decode(self, text: str) -> P:
+        if f'"{UNSET}"' not in text:
+            return self._validate(text)
+        payload, unset = self._validate(json.dumps(untyped(text))), json.loads(text).get(UNSET, {})
+        for path, model in _models(payload):
+            model.model_fields_set.difference_update(unset.get(path, ()))
+        return payload
+
+    def _validate(self, text: str) -> P:
         try:
             # Dataclasses are validated strictly. A pydantic model keeps the strictness that its own configuration sets.
             return self._adapter.validate_json(text, strict=None if self._is_model else True)
@@ -72,6 +86,28 @@ class Codec(Generic[P]):
             # Leave the values out of the message, since it is logged and they may be confidential.
             faults = "; ".join(f"{'.'.join(map(str, fault['loc']))}: {fault['msg']}" for fault in error.errors())
             raise PayloadError(f"the payload does not match {self._class.__name__}: {faults}") from None
+
+
+def untyped(text: str) -> dict[str, Any]:
+    return {name: value for name, value in json.loads(text).items() if name != UNSET}
+
+
+def _unset(payload: object) -> dict[str, list[str]]:
+    found = ((path, type(model).model_fields.keys() - model.model_fields_set) for path, model in _models(payload))
+    return {path: sorted(names) for path, names in found if names}
+
+
+def _models(value: object, path: str = "") -> Iterator[tuple[str, BaseModel]]:
+    if isinstance(value, BaseModel):
+        yield path, value
+    if _has_fields(value):
+        value = _fields(value)
+    for name, each in value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ():
+        yield from _models(each, f"{path}/{name}")
+
+
+def _has_fields(value: object) -> bool:
+    return isinstance(value, BaseModel) or (dataclasses.is_dataclass(value) and not isinstance(value, type))
 
 
 def _json(value: Any, original: Any) -> str:
@@ -105,7 +141,7 @@ def _fields(value: Any) -> dict[str, object]:
 
 def _comparable(value: object) -> object:
     """Converts `value` into a form that `==` compares field by field, since a dataclass need not define `==` itself."""
-    if isinstance(value, BaseModel) or (dataclasses.is_dataclass(value) and not isinstance(value, type)):
+    if _has_fields(value):
         return type(value), _comparable(_fields(value))
     if isinstance(value, dict):
         return {name: _comparable(each) for name, each in value.items()}

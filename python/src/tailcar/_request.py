@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 
-from ._call import Call, from_caller
+from ._call import Call
 from ._errors import Conflict
 
 # JSON is sent as text, or a codec that the service has given asyncpg would encode it again.
@@ -143,10 +143,9 @@ def enqueuing(jobs: Sequence[JobRequest]) -> Call[list[Enqueued]]:
 
     if not all(isinstance(job, JobRequest) for job in jobs):
         raise TypeError("enqueue_all expects jobs created by JobType.job")
-    origins = from_caller(f"a job of type {name}" for name in {job._job_type for job in jobs})
     if len(jobs) == 1 and jobs[0]._group is None and jobs[0]._trace_header is None:
-        return Call(ONE, jobs[0]._parameters(), read, origins=origins)
-    return Call(MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read, origins=origins)
+        return Call(ONE, jobs[0]._parameters(), read)
+    return Call(MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read)
 
 
 Written = tuple[int, str, str]
@@ -181,7 +180,7 @@ def _parts(jobs: Sequence[JobRequest], is_limited: bool) -> list[Call[list[Writt
             return list(zip(positions, row[0], row[1], strict=True))
 
         whole = enqueuing([jobs[at] for at in positions])
-        return Call(whole.sql, whole.parameters, read, origins=whole.origins)
+        return Call(whole.sql, whole.parameters, read)
 
     return list(map(part, _cut(jobs, order)))
 

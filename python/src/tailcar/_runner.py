@@ -6,20 +6,35 @@
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, closing, contextmanager
 from datetime import timedelta
-from typing import Any, Protocol
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
-from . import _log
+from . import _attempt, _log
 from ._claim import Claim
 from ._database import Database
 from ._driver import Connection
 from ._errors import PayloadError, Unrunnable
 from ._handler import Handler, Isolation, Job
 from ._hook import AttemptResult, around
-from ._lifespan import Lifespan
+from ._lifespan import Lifespan, new_context
 from ._loop import Awaiter, Loop
 from ._pipeline import Pipeline
 from ._stop import StopSignal, signalled_by
 from ._transaction import completing
+
+R = TypeVar("R", bound="Runner")
+More = ParamSpec("More")
+T = TypeVar("T")
+
+
+def in_new_context(run: Callable[Concatenate[R, More], T]) -> Callable[Concatenate[R, More], T]:
+    """Decorates the method with which a host runs one attempt, so that the context variables which it sets reach no other."""
+
+    @wraps(run)
+    def isolated(runner: R, /, *arguments: More.args, **options: More.kwargs) -> T:
+        return new_context(runner.lifespan.variables).run(run, runner, *arguments, **options)
+
+    return isolated
 
 
 class Clock(Protocol):
@@ -52,6 +67,8 @@ class Runner:
         self.loop.creators.own_packages |= {handler.package() for handler in pipeline._handlers.values()}
         self.lifespan = Lifespan(pipeline._lifespan, self.loop)
         _log.enable()
+        # Add the listeners now, or the threads of the first jobs would race to do so.
+        _attempt.watch_libraries()
         if lends:
             pipeline._driver._check_packages()
         pipeline._driver._start(self.database.set_up)
@@ -75,8 +92,14 @@ class Runner:
         database = self.database
         sessions = database.around_job_in_thread() if in_thread else database.around_job(has_transaction=handler.has_transaction)
         result = AttemptResult()
-        scoped = self._pipeline._driver._around_job(result, is_alone=not self.loop.is_lent, in_test=self._in_test)
-        with _log.about(claim), sessions, scoped, signalled_by(stop), around(self._pipeline._hook, claim, result):
+        with (
+            _log.about(claim),
+            sessions,
+            _attempt.running(is_alone=not self.loop.is_lent, in_test=self._in_test) as attempt,
+            self._pipeline._driver._around_job(),
+            signalled_by(stop),
+            around(self._pipeline._hook, claim, attempt, result),
+        ):
             yield result
 
     def _run(self, handler: Handler, claim: Claim, clock: Clock, loop: Awaiter) -> None:
@@ -85,7 +108,7 @@ class Runner:
         If the handler has a transaction, the job is marked as done in that transaction. Otherwise the caller must mark it as done
         afterwards.
         """
-        job = self._read(handler, claim)
+        job, attempt = self._read(handler, claim), _attempt.begin()
         if handler.has_transaction:
             connection = self.database.connection_to_lend()
             isolation = connection.prepare(handler)
@@ -100,7 +123,7 @@ class Runner:
                 with logins, clock.enforced(handler.timeout), self.lifespan.excusing():
                     self._pipeline._driver._run_external(handler, job, loop)
             except BaseException as error:
-                if not handler.has_returned(job):
+                if not attempt.has_returned:
                     raise
                 _log.failed_after_return(claim, error)
             self._before_completion()

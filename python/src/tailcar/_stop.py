@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import cache, partial
+from typing import NoReturn
 
 log = logging.getLogger("tailcar")
 
@@ -23,6 +24,9 @@ class StopSignal:
         self._flag, self._gate = threading.Lock(), threading.Lock()
         self._gate.acquire()
         self._is_watched = False
+        self._was_told = False
+        """Whether the handler has read the signal as set, or was interrupted. It has then not succeeded, even if it returns."""
+        self._interruption: BaseException | None = None
         self._is_final = False
         """Whether the attempt has to end now. The start of a shutdown sets the signal too, but leaves the job its grace period."""
         self._postpone: Callable[[float], None] = lambda _: None
@@ -31,7 +35,9 @@ class StopSignal:
 
     def is_set(self) -> bool:
         """Whether the handler should stop now."""
-        return self._flag.locked()
+        if is_set := self._flag.locked():
+            self._was_told = True
+        return is_set
 
     def wait(self, timeout: float | None = None) -> bool:
         """Blocks until the signal is set, or for at most `timeout` seconds. Returns whether the signal is set."""
@@ -52,6 +58,12 @@ class StopSignal:
         finally:
             self._wakers.discard(wake)
         return self.is_set()
+
+    def _interrupt(self, error: BaseException) -> NoReturn:
+        """Sets the signal, and raises `error` in the handler. It is called from the handler of a Unix signal."""
+        self._was_told, self._interruption = True, error
+        self._set()
+        raise error
 
     def _set(self, *, is_final: bool = True) -> None:
         if is_final:
@@ -75,8 +87,8 @@ _current: ContextVar[StopSignal] = ContextVar("tailcar_stop")
 def stop_signal() -> StopSignal:
     """Returns the running job's stop signal. It is set at a shutdown, a timeout or a cancellation, and when the attempt has ended.
 
-    When the signal is set, raise an exception, since returning would complete the job. If the worker is shutting down, the
-    exception costs the job no attempt.
+    A handler that has read the signal as set has not succeeded, whether it then raises or returns. If the worker is shutting down,
+    that costs the job no attempt.
 
     Call this function in the handler, and pass the signal to any thread that you start. Outside a job the signal is never set.
     """

@@ -86,6 +86,8 @@ class ReferencePage(unittest.TestCase):
         written |= strings(code(f"{BASE}/job/state.rs").split("impl DeadReason")[1])
         written |= strings(code(f"{BASE}/relay/classify.rs", f"{BASE}/job/bad_write.rs"), after="&str =")
         written |= set(re.findall(f"dead_reason = '({WORD})'", code(BASE, "schema")))
+        python = code(*PROJECT.glob("python/src/tailcar/**/*.py"))
+        written |= set(re.findall(f'(?:Permanent\\(|TASK_FAILED = .*)"({WORD})"', python))
         self.assertEqual(documented("Dead reasons"), written)
 
     def test_quarantine_reasons_are_those_that_are_written(self):

@@ -35,7 +35,7 @@ DEVELOPMENT_WORKER = "tailcar development worker"
 class Command(BaseCommand):
     help = (
         "Runs a `tailcar` command, such as worker, status or dead, against Django's database. `help` lists them. "
-        "`worker` runs all tasks unless you name a pipeline's module, and also takes --reload and --no-preload."
+        "`worker` runs all tasks unless you name a pipeline's module, and also takes --reload."
     )
     requires_system_checks = ()
     _from_shell: list[str] | None = None
@@ -88,19 +88,16 @@ class Command(BaseCommand):
             # handler.
             signal.signal(signal.SIGTERM, lambda *_: sys.exit())
         url = self._url(waits=True, application_name=DEVELOPMENT_WORKER if flags.reload else "")
-        by_default = flags.preload is None and sys.platform == "linux"
-        arguments += ["--preload"] * bool(flags.preload or by_default)
-        self._run_pipeline(program, arguments, url, preloads_by_default=by_default)
+        self._run_pipeline(program, arguments, url)
 
-    def _run_pipeline(self, program: str, arguments: list[str], url: str, *, preloads_by_default: bool = False) -> None:
+    def _run_pipeline(self, program: str, arguments: list[str], url: str) -> None:
         if len(_positionals(arguments)) == 1:
             after_name = arguments.index(_positionals(arguments)[0]) + 1
             arguments = [*arguments[:after_name], DEFAULT_PIPELINE, *arguments[after_name:]]
-        self._run([program, *arguments], self._variables(url, preloads_by_default=preloads_by_default))
+        self._run([program, *arguments], self._variables(url))
 
-    def _variables(self, url: str, *, preloads_by_default: bool = False) -> dict[str, str]:
-        database = connections[outbox_alias()]
-        return handover.variables(url, database, replays=self._is_whole_script(), preloads_by_default=preloads_by_default)
+    def _variables(self, url: str) -> dict[str, str]:
+        return handover.variables(url, connections[outbox_alias()], replays=self._is_whole_script())
 
     def _run(self, command: list[str], variables: dict[str, str]) -> None:
         sys.stdout.flush()
@@ -140,8 +137,8 @@ def _worker_flags() -> ArgumentParser:
     flags = ArgumentParser(usage=SUPPRESS, description=about, add_help=False, allow_abbrev=False)
     flags.add_argument("--reload", action="store_true", help="Restart when the code changes, for development")
     flags.add_argument("--reloaded", action="store_true", help=SUPPRESS)
-    flags.add_argument("--preload", action="store_true", default=None, help=SUPPRESS)
-    flags.add_argument("--no-preload", action="store_false", dest="preload", help="Import the application in each process")
+    # Not preloading is the default. The flag is accepted so that a deployed command line keeps working.
+    flags.add_argument("--no-preload", action="store_true", help=SUPPRESS)
     return flags
 
 

@@ -4,15 +4,16 @@ So the handler's ORM calls join the job's transaction without any change to the 
 """
 
 import inspect
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Any, NoReturn
 
 import django
 from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
-from .. import _strays
+from .. import _log, _strays
 from .._driver import CallbackFailed, Connection
 from .._errors import Error, unsupported
 from .._fence import Fence, fenced
@@ -21,7 +22,7 @@ from .._libpq import link
 from .._loop import Loop
 from .orm_thread import OrmThread
 from .sessions import close, is_obsolete
-from .tenant import TenantReset, forget_search_path, record_settings
+from .tenant import enter_transaction, forget_search_path, record_baseline
 
 # Running a handler in its job's transaction relies on these undocumented attributes of Django's connection. `check_fence` refuses a
 # version of Django that lacks any of them.
@@ -36,10 +37,8 @@ class DjangoConnection(Connection):
         super().__init__(link(database.connection))
         self.database = database
         if is_obsolete(database):
-            # `TenantReset.enter` needs the session's initial role and search path. `Sessions.adopt` usually records them, but skips
-            # a session that will be closed after one job, as this one will.
-            record_settings(database)
-        self.tenant = TenantReset(database)
+            # `Sessions.adopt` skips a session that will be closed after one job, but `enter_transaction` needs its baseline too.
+            record_baseline(database)
         self._is_withheld = False
         self._fence = Fence(self.link)
         self._is_spent = False
@@ -49,7 +48,8 @@ class DjangoConnection(Connection):
     def transaction(self, isolation: Isolation | None) -> Iterator[None]:
         self._make_current()
         self._close_old_others()
-        committed = has_callbacks = False
+        committed = False
+        errors: list[BaseException] = []
 
         def before_callbacks() -> None:
             nonlocal committed
@@ -62,26 +62,30 @@ class DjangoConnection(Connection):
                 # This callback is registered first, so it runs right after the commit and before the handler's own callbacks.
                 self.database.on_commit(before_callbacks)
                 self.set_isolation(isolation)
-                self.tenant.enter(self.database)
+                enter_transaction(self.database)
                 yield
-                has_callbacks = len(self.database.run_on_commit) > 1
+                # Django would drop the remaining callbacks after one has failed, and the job is not run again.
+                hooks: list[Any] = self.database.run_on_commit
+                hooks[:] = [(ids, call if robust else partial(_call, call, errors), robust) for ids, call, robust in hooks]
         except (Exception, SystemExit) as error:
-            if committed:
-                raise CallbackFailed from error
-            raise
+            if not committed:
+                raise
+            errors.append(error)
         finally:
-            self.tenant.restore_backend(self.database)
             if self._is_spent:
                 self.close()
-            elif has_callbacks:
-                self.tenant.restore_server(self.database)
         if not committed:
             raise Error("Django rolled back the job's transaction")
+        if errors:
+            raise CallbackFailed from errors[0]
+
+    def reset(self) -> None:
+        """Does nothing, since `Sessions` resets all of Django's sessions."""
 
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         depth = len(self.database.atomic_blocks)
         try:
-            with self._lent(), _strays.watching(handler, self.database):
+            with self._lent(), _strays.refusing(_strays.Lent(self.identity, self.database)):
                 if inspect.isawaitable(returned := handler(job, self.database)):
                     thread = OrmThread(self.database)
                     try:
@@ -178,6 +182,16 @@ class DjangoConnection(Connection):
             database._thread_ident, database._thread_sharing_count = owner, sharers
             database.connection = self.link.raw
             self.link.reclaim()
+
+
+def _call(callback: Callable[[], object], errors: list[BaseException]) -> None:
+    try:
+        callback()
+    except (Exception, SystemExit) as error:
+        # The host logs the first error, and shows it to the hook.
+        if errors and (claim := _log.current_job.get()):
+            _log.callback_failed(claim, error)
+        errors.append(error)
 
 
 def _refuse_to_connect() -> NoReturn:

@@ -2,6 +2,8 @@
 
 `variables` describes the setup as JSON, called the *handover*, in an environment variable. Each new process inherits the variable
 and calls `set_up_django`. That usually *replays* manage.py: it runs the script again, but stops before `tailcar` would be started.
+
+This module imports Django only after the replay. The script may begin with gevent's patch, which must come first.
 """
 
 import json
@@ -11,17 +13,14 @@ import sys
 import threading
 from typing import Any
 
-import django
-from django.apps import apps
-from django.db import OperationalError, connections
-
 from .._command import HANDOVER
-from .login import digest_of_settings, direct_options, url_of
 
 _replaying = threading.Event()
 
 
-def variables(url: str, database: Any, *, replays: bool, preloads_by_default: bool) -> dict[str, str]:
+def variables(url: str, database: Any, *, replays: bool) -> dict[str, str]:
+    from .login import digest_of_settings
+
     main = sys.modules["__main__"]
     script = {"module": main.__spec__ and main.__spec__.name, "file": getattr(main, "__file__", None), "argv": sys.argv}
     replays = replays and bool(script["file"])
@@ -34,7 +33,6 @@ def variables(url: str, database: Any, *, replays: bool, preloads_by_default: bo
         "settings": digest_of_settings(database) if replays else None,
         "path": list(map(str, sys.path)),
         "script": script if replays else None,
-        "preloads_by_default": preloads_by_default,
         "own_url": os.environ.get("DATABASE_URL"),
     }
     return {"DATABASE_URL": url, HANDOVER: json.dumps(handover)}
@@ -53,6 +51,9 @@ def set_up_django() -> tuple[str, bool]:
     sys.path[:] = handover["path"]
     if handover["script"]:
         _replay(handover["script"])
+    import django
+    from django.apps import apps
+
     if not apps.ready:
         django.setup()
     return url, bool(handover["settings"])
@@ -66,6 +67,9 @@ def current_login() -> dict[str, str]:
     """
     set_up_django()
 
+    from django.db import OperationalError, connections
+
+    from .login import digest_of_settings, direct_options, url_of
     from .project import outbox_alias
 
     database = connections[outbox_alias()]

@@ -10,6 +10,7 @@ from typing import Any
 
 from django.db.utils import DatabaseErrorWrapper
 
+from .. import _attempt
 from .._failure import OUTBOX_LOST
 from .._libpq import link
 from .._login_guard import log_in
@@ -29,6 +30,9 @@ def _get_new_connection(database: Any, conn_params: dict[str, Any]) -> Any:
 def mark_if_broken(error: BaseException, database: Any) -> None:
     if database.connection and link(database.connection).is_broken():
         vars(error)[OUTBOX_LOST] = True
+        # psycopg's own methods, such as `copy`, send statements that Django does not see.
+        if attempt := _attempt.current():
+            attempt.has_queried = True
 
 
 class _MarkingWrapper(DatabaseErrorWrapper):

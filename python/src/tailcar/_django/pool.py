@@ -24,7 +24,7 @@ from .. import _stop
 from .._errors import Blocked
 from .._libpq import libpq
 from .login import direct_copy
-from .tenant import restore_settings
+from .tenant import baselines
 
 # A waiting job checks this often whether it has been stopped, or whether a login has been refused.
 POLL_SECONDS = 0.25
@@ -80,7 +80,11 @@ class JobPool:
 
         def reset(raw: Any) -> None:
             raw.autocommit = True
-            restore_settings(raw)
+            if raw in baselines:
+                baselines[raw].restore(raw.cursor())
+                # Django sends `connection_created` for each connection that it takes from the pool.
+                if configure := self._pool._configure:
+                    configure(raw)
             if own_reset := self._options.get("reset"):
                 own_reset(raw)
 

@@ -1,7 +1,7 @@
 """Manages the database sessions that Django opens by itself, at a job's first query.
 
-A job is treated like a web request: afterwards its sessions are closed as `CONN_MAX_AGE` asks, so that their settings and locks
-reach no other job.
+A job is treated like a web request: afterwards its sessions are closed as `CONN_MAX_AGE` asks. The others are reset, so that
+their settings and locks reach no other job.
 """
 
 import threading
@@ -20,7 +20,7 @@ from django.db.backends.signals import connection_created
 
 from .._libpq import close_and_wait, commits_at_once
 from .outages import watch_errors
-from .tenant import has_recorded_settings, record_settings
+from .tenant import record_baseline, reset_session
 
 # Django's async ORM runs its queries in a separate thread. This is how long to wait for that thread to close its connections. If
 # the thread is still running a query of a handler that was stopped, it closes the connections after that query.
@@ -38,6 +38,7 @@ class Sessions:
         self._set_up: Callable[[Any], None] = lambda _: None
         self._thread: int | None = None
         self._of_other_threads: WeakSet[BaseDatabaseWrapper] = WeakSet()
+        self._recorded: WeakSet[Any] = WeakSet()
 
     def start(self, set_up: Callable[[Any], None]) -> None:
         self._set_up, self._thread = set_up, threading.get_ident()
@@ -48,7 +49,7 @@ class Sessions:
     def listen(self) -> None:
         """Registers `adopt` as the last receiver of `connection_created`.
 
-        `adopt` records the role and the search path to which each job is reset. Since `adopt` runs last, it sees the values
+        `adopt` records the settings to which a session is reset after each job. Since `adopt` runs last, it sees the values
         that the service's own receivers have set.
         """
         connection_created.disconnect(self.adopt)
@@ -77,26 +78,26 @@ class Sessions:
         if connection.alias == self._using and connection.vendor == "postgresql":
             watch_errors(connection)
             self._set_up(connection.connection)
-            # Record the initial role and search path, which are restored between jobs. A session that is closed after this job
-            # needs no restoring, so skip the query that reads the two settings.
-            is_new_in_pool = connection.settings_dict["OPTIONS"].get("pool") and not has_recorded_settings(connection)
-            if is_new_in_pool or not is_obsolete(connection):
-                record_settings(connection)
+        # A session that is closed after this job needs no reset, so skip the query that reads its settings.
+        is_kept = connection.settings_dict["OPTIONS"].get("pool") or not is_obsolete(connection)
+        if is_kept and connection.vendor == "postgresql" and connection.connection not in self._recorded:
+            self._recorded.add(connection.connection)
+            record_baseline(connection)
 
     def _close_in_this_thread(self, only_obsolete: bool) -> None:
-        """Closes this thread's sessions without sending a statement.
-
-        Django's `close_old_connections` may send a statement as a health check, which would hang if the server has vanished.
-        """
         for database in connections.all(initialized_only=True):
             ends = not only_obsolete or is_obsolete(database)
             if database.alias == self._using and database.connection:
-                # A transaction that was left open would keep its locks until the next job.
-                if ends or not commits_at_once(database.connection):
+                if ends or not _was_reset(database):
                     close_and_wait(database.connection, partial(close, database))
-            elif ends:
+            elif ends or (database.vendor == "postgresql" and database.connection and not _was_reset(database)):
                 with suppress(Error):
                     database.close()
+
+
+def _was_reset(database: BaseDatabaseWrapper) -> bool:
+    # A transaction that was left open would keep its locks until the next job.
+    return commits_at_once(database.connection) and reset_session(database)
 
 
 def before_each_session(using: str, update: Callable[[dict[str, Any]], None]) -> None:

@@ -1,35 +1,41 @@
-"""Detects writes that Django makes through another connection than the job's, and reports them to `tailcar._strays`."""
+"""Shows `tailcar._strays` each statement that Django is about to send."""
 
 from collections.abc import Callable
 from typing import Any
+from weakref import WeakKeyDictionary
 
+from django.conf import settings
 from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
-from .. import _strays
+from .. import _attempt, _strays
+
+_identities: WeakKeyDictionary[Any, _strays.Identity] = WeakKeyDictionary()
 
 
 def watch_connections() -> None:
     connection_created.connect(_watch)
-    for database in connections.all(initialized_only=True):
+    for database in connections.all(initialized_only=True) if settings.configured else ():
         _watch(database)
 
 
+def identity_of(database: Any) -> _strays.Identity:
+    if database.connection not in _identities:
+        _identities[database.connection] = _strays.Identity.read(database.connection.cursor())
+    return _identities[database.connection]
+
+
 def _watch(connection: BaseDatabaseWrapper, **_: object) -> None:
-    if _notice not in connection.execute_wrappers:
+    if _check not in connection.execute_wrappers:
         # Insert it at the front. Django's `execute_wrapper` pops the last wrapper when its block ends, and must not pop this one.
-        connection.execute_wrappers.insert(0, _notice)
+        connection.execute_wrappers.insert(0, _check)
 
 
-def _notice(execute: Callable[..., Any], sql: str, parameters: Any, many: bool, context: dict[str, Any]) -> Any:
-    result, database, watch = execute(sql, parameters, many, context), context["connection"], _strays.current()
-    if watch and isinstance(watch.lent, BaseDatabaseWrapper) and database is not watch.lent:
-        if database.alias == watch.lent.alias:
-            way = "another thread's Django connection"
-            remedy = "write in the handler's own thread, or make the handler async and await the ORM"
-        else:
-            way = f"Django's database {database.alias!r}"
-            remedy = f"write with using={watch.lent.alias!r}, or make the write idempotent"
-        watch.notice(context["cursor"], sql, way, remedy)
-    return result
+def _check(execute: Callable[..., Any], sql: str, parameters: Any, many: bool, context: dict[str, Any]) -> Any:
+    if attempt := _attempt.current():
+        attempt.has_queried |= attempt.has_started
+        database = context["connection"]
+        if attempt.lent and database is not attempt.lent.django and database.vendor == "postgresql":
+            _strays.check(attempt, str(sql), lambda: identity_of(database), f"another Django connection ({database.alias!r})")
+    return execute(sql, parameters, many, context)

@@ -8,7 +8,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from typing import Any
-from weakref import WeakValueDictionary
 
 from asgiref.sync import sync_to_async
 from django.conf import settings
@@ -16,9 +15,10 @@ from django.db import transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils import timezone
 
+from .. import _attempt
 from .._errors import Busy, GroupBusy, Later, PayloadError
-from .._failure import explain
-from .._forks import await_ending_forks, ending_forks
+from .._failure import NOT_RETRIED, explain, has_lost_outbox
+from .._forks import ending_forks
 from .._handler import Handler, Job, Timeout
 from .._job_type import JobType
 from .._one_line import one_line
@@ -38,25 +38,8 @@ class Arguments:
     kwargs: dict[str, Any] = field(default_factory=dict)
 
 
-class _Progress:
-    """Records for each running attempt whether the task's function has returned.
-
-    An error after that point, such as a timeout in a receiver of `task_finished`, must not make the task run again.
-    """
-
-    def __init__(self) -> None:
-        self._returned: WeakValueDictionary[int, Job[Any]] = WeakValueDictionary()
-
-    def record_return(self, job: Job[Any]) -> None:
-        self._returned[id(job)] = job
-
-    def has_returned(self, job: Job[Any]) -> bool:
-        return id(job) in self._returned
-
-
 @dataclass(frozen=True)
 class _TaskHandler(Handler):
-    progress: _Progress = field(default_factory=_Progress)
     signature: inspect.Signature | None = None
     takes_context: bool = False
 
@@ -68,33 +51,28 @@ class _TaskHandler(Handler):
         except TypeError as error:
             raise PayloadError(f"invalid arguments for task {self.job_type.name}: {error}") from None
 
-    def has_returned(self, job: Job[Any]) -> bool:
-        return self.progress.has_returned(job)
-
     def report_death(self, record: logging.LogRecord) -> None:
         mail_admins(record)
 
 
-def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bool, timeout: Timeout) -> Handler:
-    progress = _Progress()
-
+def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bool, retries: bool, timeout: Timeout) -> Handler:
     def run(job: Job[Arguments], db: BaseDatabaseWrapper | None = None) -> object:
-        attempt = _Attempt(task, job, db, progress)
+        attempt = _Attempt(task, job, db, retries)
         try:
             returned = attempt.call()
+            # The task is an async function behind a synchronous decorator, so its result still has to be awaited.
+            if inspect.isawaitable(returned):
+                return attempt.finish(lambda: returned)
+            _attempt.finish()
         except BaseException as error:
             attempt.failed(error)
             raise
-        # The task is an async function behind a synchronous decorator, so its result still has to be awaited.
-        if inspect.isawaitable(returned):
-            return attempt.finish(lambda: returned)
-        progress.record_return(job)
         attempt.succeeded(returned)
         return None
 
     async def run_async(job: Job[Arguments], db: BaseDatabaseWrapper | None = None) -> None:
         # Creating the attempt sends `task_started`. Do that outside the event loop, since receivers may use the synchronous ORM.
-        attempt = await sync_to_async(_Attempt)(task, job, db, progress)
+        attempt = await sync_to_async(_Attempt)(task, job, db, retries)
         await attempt.finish(attempt.call)
 
     function = run_async if inspect.iscoroutinefunction(task.func) else run
@@ -107,7 +85,6 @@ def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bo
         atomic,
         stated_timeout=timeout,
         is_movable=True,
-        progress=progress,
         signature=_true_signature(task.func),
         takes_context=task.takes_context,
     )
@@ -126,8 +103,8 @@ def _true_signature(function: Callable[..., object]) -> inspect.Signature | None
 class _Attempt:
     """One attempt of a task, which sends `task_started` when it is created and `task_finished` when it ends."""
 
-    def __init__(self, task: Task[..., Any], job: Job[Arguments], db: BaseDatabaseWrapper | None, progress: _Progress) -> None:
-        self._task, self._job, self._db, self._progress = task, job, db, progress
+    def __init__(self, task: Task[..., Any], job: Job[Arguments], db: BaseDatabaseWrapper | None, retries: bool) -> None:
+        self._task, self._job, self._db, self._retries = task, job, db, retries
         self._sender, now = type(task.get_backend()), timezone.now()
         enqueued_at = job.enqueued_at if settings.USE_TZ else timezone.make_naive(job.enqueued_at)
         values: dict[str, Any] = {"id": job.id[:ID_LENGTH], "enqueued_at": enqueued_at, "started_at": now, "last_attempted_at": now}
@@ -151,20 +128,26 @@ class _Attempt:
 
     async def finish(self, call: Callable[[], Awaitable[object]]) -> None:
         try:
-            returned = await await_ending_forks(call())
+            with ending_forks():
+                returned = await call()
+            _attempt.finish()
         except GeneratorExit:
             # A coroutine that is being closed must not await anything, so `task_finished` is not sent.
             raise
         except BaseException as error:
             await sync_to_async(self.failed)(error)
             raise
-        self._progress.record_return(self._job)
         await sync_to_async(self.succeeded)(returned)
 
     def succeeded(self, returned: object) -> None:
         self._in_savepoint(lambda: self._send_finished(Framework.succeeded, returned), BaseException)
 
     def failed(self, error: BaseException) -> None:
+        # Tasks are written for backends that never retry, so what this one has done may not be safe to repeat. One that could not
+        # even connect for its first statement has written nothing.
+        never_connected = has_lost_outbox(error) and (attempt := _attempt.current()) and not attempt.has_queried
+        if not self._retries and not never_connected:
+            vars(error)[NOT_RETRIED] = True
         if not isinstance(error, Later | Busy | GroupBusy):
             try:
                 self._send_finished(Framework.failed, error)

@@ -1,79 +1,63 @@
-"""Makes each job begin with the role and the search path that its connection had at the start.
+"""Keeps one job's tenant from reaching the next, whether it is in a database session or in a package for multi-tenancy."""
 
-A multi-tenant service switches these to choose a tenant. Without a reset, one job's tenant would carry over to the next job.
-"""
-
-from contextlib import suppress
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from .._libpq import libpq
+from django.db.backends.signals import connection_created
 
-READ = "select current_setting('role'), current_setting('search_path')"
-SET = "select pg_catalog.set_config('role', %(role)s, %(local)s), pg_catalog.set_config('search_path', %(path)s, %(local)s)"
+from .._session_reset import Baseline
 
-# The initial settings of each session. The key is the driver's connection, since Django's connection object outlives its sessions.
-_initial: WeakKeyDictionary[Any, dict[str, object]] = WeakKeyDictionary()
+ENTER = "select pg_catalog.set_config(key, value, true) from pg_catalog.json_each_text({}) where key in ('role', 'search_path')"
 
-
-class TenantReset:
-    def __init__(self, database: Any) -> None:
-        """Remembers which tenant the package django-tenants has selected on `database`, so that it can be restored after a job.
-
-        Create this object while no job is running, or it might remember a tenant that the job has selected.
-        """
-        self._of_backend = getattr(database, "tenant", None)
-
-    def enter(self, database: Any) -> None:
-        """Applies the initial role and search path to the current transaction.
-
-        A transaction pooler may run this transaction on any of its server connections, including one on which an earlier handler
-        has changed those settings for the whole session.
-        """
-        self._set(database, local=True)
-
-    def restore_server(self, database: Any) -> None:
-        """Resets the session's role and search path, which code outside a job's transaction may have changed.
-
-        If they cannot be reset, it closes the session.
-        """
-        if database.connection in _initial:
-            with suppress(libpq().Error):
-                self._set(database, local=False)
-                return
-        # The reset has failed, or the initial values were never recorded, as for a session that was opened while the service was
-        # imported. Close the session, so that the next job does not inherit this job's tenant.
-        if database.connection is not None:
-            database.close()
-
-    def restore_backend(self, database: Any) -> None:
-        """Resets the tenant that the backend of django-tenants keeps in Python, and from which it sets the search path."""
-        if hasattr(database, "set_tenant"):
-            database.set_tenant(self._of_backend)
-
-    def _set(self, database: Any, *, local: bool) -> None:
-        with database.connection.cursor() as cursor:
-            cursor.execute(SET, _initial[database.connection] | {"local": local})
+baselines: WeakKeyDictionary[Any, Baseline] = WeakKeyDictionary()
+"""The key is the driver's connection, since Django's connection object outlives its sessions."""
 
 
-def restore_settings(raw: Any) -> None:
-    """Resets the role and the search path of a session that returns to Django's pool."""
-    if raw in _initial:
-        raw.execute(SET, _initial[raw] | {"local": False})
+def record_baseline(database: Any) -> None:
+    baselines[database.connection] = Baseline.read(database.connection.cursor())
 
 
-def has_recorded_settings(database: Any) -> bool:
-    return database.connection in _initial
+def enter_transaction(database: Any) -> None:
+    """Applies the initial role and search path to the current transaction.
 
-
-def record_settings(database: Any) -> None:
+    A transaction pooler may run this transaction on any of its server connections, including one on which an earlier handler has
+    changed those settings for the whole session.
+    """
     with database.connection.cursor() as cursor:
-        cursor.execute(READ)
-        role, path = cursor.fetchone()
-    _initial[database.connection] = {"role": role, "path": path}
+        cursor.execute(ENTER.format(baselines[database.connection].settings))
+
+
+def reset_session(database: Any) -> bool:
+    """Makes a session as it was when it was new, and returns whether that has worked.
+
+    It cannot work for a session that was opened before Tailcar's receiver was registered, as while the service was imported.
+    """
+    with suppress(Exception):
+        baselines[database.connection].restore(database.connection.cursor())
+        forget_search_path(database)
+        connection_created.send(sender=type(database), connection=database)
+        return True
+    return False
 
 
 def forget_search_path(database: Any) -> None:
     """Makes django-tenants set the search path again, since it may wrongly believe that the server still has that path."""
     if hasattr(database, "set_tenant"):
         database.set_tenant(database.tenant, database.include_public_schema)
+
+
+@contextmanager
+def restoring_tenant(database: Any) -> Iterator[None]:
+    """Undoes the block's choice of a tenant in this thread, for django-tenants and for django-multitenant."""
+    of_backend, multitenant = getattr(database, "tenant", None), "django_multitenant.utils"
+    of_thread = sys.modules[multitenant].get_current_tenant() if multitenant in sys.modules else None
+    try:
+        yield
+    finally:
+        if hasattr(database, "set_tenant"):
+            database.set_tenant(of_backend)
+        if multitenant in sys.modules:
+            sys.modules[multitenant].set_current_tenant(of_thread)

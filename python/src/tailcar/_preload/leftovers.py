@@ -1,7 +1,7 @@
 """Cleans up after the service's import, before any process is forked.
 
 Forked processes would all share the import's connections, and none would have its threads. Connections that reopen by themselves
-are closed. Anything else is reported, either as a warning or as a reason not to fork.
+are closed. Anything else gets a warning.
 """
 
 import gc
@@ -30,19 +30,7 @@ class Leftovers:
         self._own_connections = _connections()
 
     def close_or_warn(self) -> None:
-        for hazard in self._close():
-            log.warning("importing the service left behind %s. %s", hazard, REMEDY)
-
-    def reason_not_to_fork(self) -> str | None:
-        if not (hazards := self._close()):
-            return None
-        return (
-            "each process imports the service itself, which takes more memory, because importing it leaves behind "
-            f"{'; and '.join(hazards)}. Create them on first use, or pass --preload if their library handles forks"
-        )
-
-    def _close(self) -> list[str]:
-        """Closes the connections that reopen at their next use, and describes the threads and connections that remain."""
+        """Closes the connections that reopen at their next use, and warns of the threads and connections that remain."""
         # Close the connections of every known library that has been imported. The pipeline's driver alone would not tell, since a
         # service may use another ORM as well.
         for module, close in CLOSERS.items():
@@ -51,7 +39,9 @@ class Leftovers:
         gc.collect()
         peers = sorted(peer for inode, peer in _connections().items() if inode not in self._own_connections)
         found = {"threads, which do not survive a fork": lost_by_fork(), "connections, which forked processes would share": peers}
-        return [f"{what}: {', '.join(names)}" for what, names in found.items() if names]
+        for what, names in found.items():
+            if names:
+                log.warning("importing the service left behind %s: %s. %s", what, ", ".join(names), REMEDY)
 
 
 def instances(of: type) -> list[Any]:

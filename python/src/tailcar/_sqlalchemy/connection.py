@@ -5,45 +5,46 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Any
-from weakref import WeakSet
 
-from sqlalchemy import Dialect, Engine, NullPool, create_engine
+from sqlalchemy import Engine, NullPool, create_engine
 from sqlalchemy.orm import Session
 
 from .. import _strays
 from .._driver import Connection
+from .._errors import Error
 from .._fence import fenced
 from .._handler import Handler, Isolation, Job
 from .._libpq import Link, libpq
 from .._loop import Loop
-from . import dropped
 from .identity import JobsDatabase
 from .router import Router
 from .sample import Sample, plain
 from .sessions import Sessions, asynchronous
-from .settings import Settings, strictest
+from .settings import Settings, pool_listeners, strictest
 from .stand_in import StandIn, StandInDialect
 from .transaction import Transaction
+from .unsaved import IS_FAILING
 from .version import check_version
 
 
 class SQLAlchemyConnection(Connection):
+    _database: JobsDatabase
+
     def __init__(self, link: Link, sessions: Sessions) -> None:
         super().__init__(link)
-        self._sessions, self._database = sessions, JobsDatabase(link)
+        self._sessions = sessions
         # Wrap the connection in an engine once, so that SQLAlchemy prepares it as usual: it registers its types, and calls the
         # listeners that apply to all engines.
         url = f"postgresql+{libpq().__name__}://"
         self._base = create_engine(url, creator=lambda: link.raw, poolclass=NullPool, isolation_level="AUTOCOMMIT").connect()
         self._dialects: list[tuple[object, StandInDialect]] = []
-        self._seen: WeakSet[Dialect] = WeakSet()
         self._has_null_pool = False
         # `prepare` sets the next two attributes for each attempt.
         self._sample = Sample()
         self._isolation: Isolation | None = None
 
     def prepare(self, handler: Handler) -> Isolation | None:
-        self._sample = self._sessions.sample()
+        self._check_out()
         of_engines = (self._settings(engine).isolation for engine in self._sample.engines())
         usual = handler.isolation or strictest(self._sample.isolation, *of_engines)
         self._isolation = strictest(usual, self._sessions.isolations.get(handler.job_type.name))
@@ -52,7 +53,7 @@ class SQLAlchemyConnection(Connection):
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         # The order matters. After a failure, `fenced` must exit first: it cancels any statement that a thread of the handler is
         # still running. Closing the session before that would wait for the statement.
-        with ExitStack() as open_session, fenced(self.link) as fence, _strays.watching(handler, self):
+        with ExitStack() as open_session, fenced(self.link) as fence, _strays.refusing(_strays.Lent(self.identity)):
             transaction = Transaction(self.link, fence, self._isolation, dict(self._base.info))
             try:
                 router = Router(self._sample, self._database, partial(self._stand_in, transaction, handler))
@@ -76,11 +77,36 @@ class SQLAlchemyConnection(Connection):
     def follow(self, previous: Connection) -> None:
         super().follow(previous)
         if isinstance(previous, SQLAlchemyConnection):
-            self._database, self._dialects, self._seen = previous._database, previous._dialects, previous._seen
+            self._database, self._dialects = previous._database, previous._dialects
 
-    def check_fence(self) -> None:
-        super().check_fence()
+    def prepare_lending(self) -> None:
+        super().prepare_lending()
         check_version()
+        self._database = JobsDatabase(self.link, self.identity)
+        # Try the listeners now, so that a process on whose connection they fail takes no job.
+        self._check_out()
+        self.reset()
+
+    def reset(self) -> None:
+        self._call_listeners("checkin")
+        super().reset()
+
+    def _check_out(self) -> None:
+        """Gives the session what the listeners of the engine's pool give one of its own. `reset` undoes that after each job."""
+        self._sample = self._sessions.sample()
+        self._call_listeners("connect")
+        self._call_listeners("checkout", self._base.connection)
+
+    def _call_listeners(self, event: str, *more: object) -> None:
+        # With psycopg2, the previous handler's fence would refuse the listeners' statements.
+        self.link.reclaim()
+        for listener in pool_listeners(self._sample.writer or self._sample.bind, event):
+            try:
+                listener(self.link.raw, self._base.connection._connection_record, *more)
+            except Exception as error:
+                why = f"the engine's {event} listener failed on the job's connection, which is one of {libpq().__name__}"
+                raise Error(f"{why}: make it work there, or give the pipeline the sessions of an engine without it") from error
+            self.link.raw.autocommit = True
 
     def close(self) -> None:
         self._base.invalidate()
@@ -94,12 +120,8 @@ class SQLAlchemyConnection(Connection):
         if self._sample.is_async:
             try:
                 yield made
-            except BaseException:
-                # The session is closed in a greenlet, which cannot see this error.
-                dropped.forget(plain(made))
-                raise
             finally:
-                self._call(Session.close, made, loop)
+                self._call(_discard, made, loop)
         else:
             with made as session:
                 if session is not made:
@@ -140,9 +162,6 @@ class SQLAlchemyConnection(Connection):
         if engine is None:
             return Settings()
         self._has_null_pool |= isinstance(engine.pool, NullPool)
-        if engine.dialect not in self._seen:
-            self._seen.add(engine.dialect)
-            self._sessions.name_ignored(engine)
         return Settings.of(engine)
 
     def _dialect(self, settings: Settings) -> StandInDialect:
@@ -161,3 +180,9 @@ class SQLAlchemyConnection(Connection):
 def _commit(session: Session) -> None:
     if session.autobegin or session.in_transaction():
         session.commit()
+
+
+def _discard(session: Session) -> None:
+    # The greenlet that runs this cannot see the handler's error, and `close` would report the changes as forgotten.
+    vars(session)[IS_FAILING] = True
+    session.close()

@@ -7,8 +7,7 @@ module connects through the engine, and asks the server.
 import asyncio
 import logging
 from concurrent.futures import wait
-from contextlib import closing, suppress
-from typing import Any, NamedTuple
+from contextlib import closing
 from weakref import WeakKeyDictionary, WeakSet
 
 from sqlalchemy import Dialect, Engine
@@ -16,6 +15,7 @@ from sqlalchemy.util import greenlet_spawn
 
 from .._call_in_thread import call_in_thread
 from .._libpq import Link
+from .._strays import Identity
 
 log = logging.getLogger("tailcar")
 
@@ -24,32 +24,13 @@ log = logging.getLogger("tailcar")
 ASK_SECONDS = 5
 
 
-class Identity(NamedTuple):
-    name: str
-    cluster: str | None
-    """The cluster's system identifier, which is the same on a physical replica. It is `None` if this user may not read it."""
-
-    @classmethod
-    def read(cls, cursor: Any) -> "Identity":
-        with closing(cursor):
-            cursor.execute("select current_database()")
-            [name], cluster = cursor.fetchone(), None
-            with suppress(Exception):
-                cursor.execute("select system_identifier::text from pg_control_system()")
-                [cluster] = cursor.fetchone()
-        return cls(name, cluster)
-
-    def differs_from(self, other: "Identity") -> bool:
-        return self.name != other.name or (None not in (self.cluster, other.cluster) and self.cluster != other.cluster)
-
-
 # The identity of each engine's database. The key is the dialect, which an engine shares with its copies from `execution_options`.
 _answers: WeakKeyDictionary[Dialect, Identity] = WeakKeyDictionary()
 
 
 class JobsDatabase:
-    def __init__(self, link: Link) -> None:
-        self._identity = Identity.read(link.cursor())
+    def __init__(self, link: Link, identity: Identity) -> None:
+        self._identity = identity
         self._host, self._port, self._name = link.raw.info.host, link.raw.info.port, link.raw.info.dbname
         self._silent: WeakSet[Dialect] = WeakSet()
 

@@ -1,158 +1,183 @@
-"""The sessions that a `scoped_session` hands out during one attempt, apart from a handler's transaction.
+"""The service's own sessions that one attempt has used, whichever factory has made them.
 
-They are closed after the attempt, as after a web request, and never committed. The service's scopes still apply within the attempt,
-so a nested application context, a task or a thread has a session of its own exactly if it would have one in a request.
+The handler must leave no changes in them. After the attempt they are closed, as after a web request, and never committed.
 """
 
 import asyncio
+import sys
 import threading
-from collections.abc import Iterator
+from concurrent.futures import Future
 from contextlib import suppress
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from functools import partial
+from traceback import walk_stack
+from typing import Any
 from weakref import WeakKeyDictionary
 
+from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm import Session
+from sqlalchemy.util import ScopedRegistry, greenlet_spawn
 
+from .. import _attempt, _strays
 from .._loop import outliving_jobs
-from . import dropped
+from . import engines, scope, unsaved  # noqa: F401
 from .sample import plain
 
+User = asyncio.Task[Any] | Future[Any] | threading.Thread
 
-class _Held(NamedTuple):
-    session: Any
-    user: asyncio.Task[Any] | threading.Thread
-    """The task or thread that first asked for the session."""
-
-
-class _Borrowed(NamedTuple):
-    """A session that its scope had before the attempt, and its state at that time."""
-
-    session: Any
-    info: dict[Any, Any]
-    transaction: object
-
-
-# The ended attempts for which a thread still has a session. The thread may outlive its job and still be using the session, so only
-# the thread itself can close that safely. A thread of `asyncio.to_thread` does so when it begins to work for another job.
-_left_to_threads: WeakKeyDictionary[threading.Thread, list["JobSessions"]] = WeakKeyDictionary()
 # The event loop keeps only weak references to its tasks.
 _closing: set[asyncio.Task[None]] = set()
 
 
+@dataclass
+class _Use:
+    user: User
+    """The task, the executor's call or the thread that first used the session. It may outlive the job."""
+    is_async: bool
+    info: dict[Any, Any] | None
+    """The `info` of a session that is older than the attempt. The service may hold its objects, so it is not closed."""
+    older_transaction: object
+    by_handler: bool = False
+
+
 class JobSessions:
-    """Has the interface of SQLAlchemy's `ScopedRegistry`, and stands in for the service's own, `own`.
+    def __init__(self, attempt: _attempt.Attempt, *, in_test: bool) -> None:
+        self._attempt, self._in_test = attempt, in_test
+        self._thread = threading.current_thread()
+        self._uses: WeakKeyDictionary[Session, _Use] = WeakKeyDictionary()
+        self._registries: dict[object, ScopedRegistry[Any]] = {}
+        self.changed: set[Session] = set()
+        """Keeps the sessions with changes from being garbage-collected unnoticed."""
 
-    If the job's scope already has a session, from the import, the lifespan or a test, a job that runs alone *borrows* it, since the
-    service may hold objects that belong to it. That session is rolled back instead of being closed.
-    """
+    def __enter__(self) -> "JobSessions":
+        self._token = scope.of_job.set(self._registry)
+        return self
 
-    def __init__(self, own: Any, *, borrows: bool, in_test: bool) -> None:
-        self._own, self._borrows, self._in_test = own, borrows, in_test
-        self._held: dict[object, _Held] = {}
-        self._borrowed: dict[object, _Borrowed] = {}
-        self._scopes_of_job: set[object] = set()
-        self._has_failed = False
+    def __exit__(self, *_: object) -> None:
+        for session, use in self._all():
+            if not use.is_async and self._is_over(use):
+                self._end(session)
+        # Reset the variable last, since the listeners that run while a session closes may use the scoped session.
+        scope.of_job.reset(self._token)
 
-    def __call__(self) -> object:
-        if not self.has():
-            self.set(self._own.createfunc())
-        scope = scope_in(self._own)
-        return (self._borrowed.get(scope) or self._held[scope]).session
+    def use(self, session: Session, *, is_older: bool = False) -> None:
+        if session not in self._uses:
+            proxies = sys.modules.get("sqlalchemy.ext.asyncio")
+            is_async = proxies is not None and proxies.async_session(session) is not None
+            info = dict(session.info) if is_older or session.identity_map else None
+            self._uses[session] = _Use(self._user(), is_async, info, session.get_transaction() if is_older else None)
+        self._uses[session].by_handler |= self._attempt.is_in_handler()
 
-    def has(self) -> bool:
-        return (scope := scope_in(self._own)) in self._held or scope in self._borrowed
+    def require_saved(self) -> None:
+        for session, use in self._all():
+            # The changes in a test's own transaction need not be the handler's.
+            is_handlers = session in self.changed or not self._is_of_test(session, use)
+            if use.by_handler and is_handlers and not _is_lent(session) and self._is_over(use) and unsaved.has_changes(session):
+                raise unsaved.lost_rows("the handler returned without committing a session")
 
-    def set(self, session: object) -> None:
-        thread = threading.current_thread()
-        for earlier in _left_to_threads.pop(thread, []):
-            if earlier is not self:
-                earlier.close(has_failed=earlier._has_failed)
-        self.clear()
-        self._held[scope_in(self._own)] = _Held(session, _current_task() or thread)
+    def record_write(self, connection: Connection) -> None:
+        for session, _ in self._all():
+            if (transaction := session.get_transaction()) and connection in transaction._connections:
+                unsaved.record(session, connection, unsaved.ROWS)
+                self.changed.add(session)
 
-    def clear(self) -> None:
-        self._held.pop(scope := scope_in(self._own), None)
-        if self._borrowed.pop(scope, None):
-            self._own.clear()
+    async def close_async(self) -> None:
+        """Ends the async sessions. That of a task which is still running, as after a failed `gather`, ends with its task."""
+        for session, use in self._all():
+            if use.is_async and not _is_lent(session):
+                if self._is_over(use):
+                    await greenlet_spawn(self._end, session)
+                elif isinstance(use.user, asyncio.Task):
+                    use.user.add_done_callback(partial(self._end_soon, session))
 
-    def adopt_scope(self) -> None:
-        """Records that the current scope is the job's own, whose session ends with the attempt whoever else uses it."""
-        # The scope function raises when there is no current application context, task or request.
-        with suppress(RuntimeError, LookupError):
-            if (scope := scope_in(self._own)) not in self._scopes_of_job and self._borrows and self._own.has():
-                session = self._own()
-                self._borrowed[scope] = _Borrowed(session, dict(session.info), plain(session).get_transaction())
-            self._scopes_of_job.add(scope)
+    def _all(self) -> list[tuple[Session, _Use]]:
+        """Returns a copy, since the handler's other threads may add sessions meanwhile."""
+        sessions = (reference() for reference in self._uses.keyrefs())
+        return [(session, use) for session in sessions if session is not None and (use := self._uses.get(session))]
 
-    def close(self, *, has_failed: bool) -> None:
-        """Ends the synchronous sessions. It never raises, since the job's outcome is decided."""
-        self._has_failed = has_failed
-        for ending in self._take(is_async=False):
-            with suppress(Exception):
-                self._end(ending.session, ending, has_failed)
-        for held in self._held.copy().values():
-            if isinstance(held.user, threading.Thread):
-                _left_to_threads.setdefault(held.user, []).append(self)
+    def _registry(self, own: Any) -> ScopedRegistry[Any]:
+        def create() -> Any:
+            # The scope may have a session from the import, the lifespan or a test. Jobs that run side by side cannot share it.
+            is_older = self._attempt.is_alone and own.has()
+            self.use(plain(session := own() if is_older else own.createfunc()), is_older=is_older)
+            return session
 
-    async def close_async(self, *, has_failed: bool) -> None:
-        for ending in self._take(is_async=True):
-            with suppress(Exception):
-                await ending.session.run_sync(self._end, ending, has_failed)
+        return self._registries.get(own) or self._registries.setdefault(own, ScopedRegistry(create, scope.scope_function(own)))
 
-    def close_after_tasks(self, *, has_failed: bool) -> None:
-        """Closes the session of each task that is still running once it ends, as the others of a failed `gather` soon will."""
+    def _user(self) -> User:
+        if asyncio._get_running_loop() and (task := asyncio.current_task()):
+            return task
+        if (thread := threading.current_thread()) is not self._thread:
+            # An executor's thread outlives the call, as that of `asyncio.to_thread` does.
+            for frame, _ in walk_stack(sys._getframe()):
+                if frame.f_globals.get("__name__") == "concurrent.futures.thread" and "self" in frame.f_locals:
+                    return getattr(frame.f_locals["self"], "future", thread)
+        return thread
 
-        def close(_: object) -> None:
-            with outliving_jobs():
-                _closing.add(task := asyncio.create_task(self.close_async(has_failed=has_failed)))
-            task.add_done_callback(_closing.discard)
+    def _is_over(self, use: _Use) -> bool:
+        if isinstance(use.user, threading.Thread):
+            return use.user is self._thread or not use.user.is_alive()
+        return use.user.done() or use.user is self._user()
 
-        for held in self._held.copy().values():
-            if isinstance(held.user, asyncio.Task) and _is_async(held.session):
-                held.user.add_done_callback(close)
+    def _is_of_test(self, session: Session, use: _Use) -> bool:
+        return self._in_test and use.older_transaction is not None and use.older_transaction is session.get_transaction()
 
-    def _take(self, *, is_async: bool) -> Iterator[_Held | _Borrowed]:
-        """Forgets and yields the sessions of one kind, except those that a task or thread which outlives the job may be using."""
-        for scope, borrowed in self._borrowed.copy().items():
-            if _is_async(borrowed.session) == is_async and self._borrowed.pop(scope, None) is not None:
-                yield borrowed
-        for scope, held in self._held.copy().items():
-            is_over = scope in self._scopes_of_job or not _runs_elsewhere(held.user)
-            if is_over and _is_async(held.session) == is_async and self._held.pop(scope, None) is not None:
-                yield held
+    def _end_soon(self, session: Session, _: object) -> None:
+        with outliving_jobs():
+            _closing.add(task := asyncio.create_task(greenlet_spawn(self._end, session)))
+        task.add_done_callback(_closing.discard)
 
-    def _end(self, session: Session, ending: _Held | _Borrowed, has_failed: bool) -> None:
-        if has_failed:
-            dropped.forget(session)
-        if isinstance(ending, _Held):
-            session.close()
-            return
+    def _end(self, session: Session) -> None:
+        """It never raises, since the job's outcome is decided."""
+        use = self._uses.pop(session, None)
         # A test may have begun the transaction, with rows that it has not committed and still needs.
-        is_of_test = self._in_test and ending.transaction is not None and ending.transaction is session.get_transaction()
-        if has_failed or not is_of_test:
-            dropped.report(session)
-            session.info.clear()
-            session.info.update(ending.info)
+        if use is None or _is_lent(session) or (self._is_of_test(session, use) and session not in self.changed):
+            return
+        with suppress(Exception):
+            if use.info is None:
+                # Detach the objects first, as `close` does, or the rollback would expire them.
+                session.expunge_all()
             session.rollback()
-        # The next job must not read what this one has loaded. An async session cannot reload an attribute, so it is left alone.
-        if not self._in_test and not _is_async(ending.session):
-            session.expire_all()
+            if use.info is not None:
+                session.info.clear()
+                session.info.update(use.info)
+                # The next job must not read what this one has loaded. An async session cannot reload an attribute.
+                if not self._in_test and not use.is_async:
+                    session.expire_all()
 
 
-def scope_in(registry: Any) -> object:
-    """Returns the current scope of one of SQLAlchemy's registries. The thread-local kind has no scope function."""
-    return getattr(registry, "scopefunc", threading.get_ident)()
+def _is_lent(session: Session) -> bool:
+    """Whether this is a `transaction` handler's own session, whose choice of engine `Router` has taken over."""
+    return "_connection_for_bind" in vars(session)
 
 
-def _is_async(session: object) -> bool:
-    return plain(session) is not session
+def _current() -> JobSessions | None:
+    return attempt.sessions if (attempt := _attempt.current()) else None
 
 
-def _current_task() -> asyncio.Task[Any] | None:
-    return asyncio.current_task() if asyncio._get_running_loop() else None
+def _use(session: Session, *_: object) -> None:
+    if sessions := _current():
+        sessions.use(session)
 
 
-def _runs_elsewhere(user: asyncio.Task[Any] | threading.Thread) -> bool:
-    if isinstance(user, threading.Thread):
-        return user.is_alive() and user is not threading.current_thread()
-    return not user.done() and user is not _current_task()
+event.listen(Session, "after_transaction_create", _use)
+event.listen(Session, "do_orm_execute", lambda state: _use(state.session))
+
+
+@event.listens_for(Session, "after_attach")
+def _add(session: Session, _: object) -> None:
+    if sessions := _current():
+        sessions.use(session)
+        sessions.changed.add(session)
+
+
+@event.listens_for(Session, "after_transaction_end")
+def _release(session: Session, transaction: Any) -> None:
+    if transaction.parent is None and (sessions := _current()):
+        sessions.changed.discard(session)
+
+
+@event.listens_for(Engine, "after_cursor_execute")
+def _record_write(connection: Connection, cursor: Any, statement: str, *_: object) -> None:
+    if (sessions := _current()) and _strays.is_write(statement) and cursor.rowcount != 0:
+        sessions.record_write(connection)

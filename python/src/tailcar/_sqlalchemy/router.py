@@ -12,7 +12,7 @@ from sqlalchemy import Connection, Engine
 from .._errors import Error
 from .identity import JobsDatabase
 from .sample import Sample
-from .settings import Settings
+from .settings import Settings, pool_listeners
 from .stand_in import StandIn
 
 Bind = Engine | Connection
@@ -34,7 +34,7 @@ class Router:
             # Engines with the same settings share one `Connection` object, the session's default. Execution options that the
             # handler sets on `session.connection()` then apply to the tables of all those engines.
             is_alike = Settings.of(engine) == self.default.settings
-            session._add_bind(key, self.default if is_alike else self._stand_in(engine))
+            session._add_bind(key, engine if self._needs_own(engine) else self.default if is_alike else self._stand_in(engine))
         own_get_bind, own_connect = session.get_bind, session._connection_for_bind
 
         def get_bind(*arguments: Any, **options: Any) -> Bind:
@@ -55,9 +55,20 @@ class Router:
         # that only for reads and for the session's usual engine for writes. Any other engine may be a shard that is down, whose
         # rows must not be written to the job's database.
         may_guess = not is_write or engine is self._sample.writer
-        if engine is not self._sample.bind and self._database.differs_from(engine, may_guess=may_guess):
+        if self._needs_own(engine) or (
+            engine is not self._sample.bind and self._database.differs_from(engine, may_guess=may_guess)
+        ):
             return bind
         return self._stand_in(engine)
+
+    def _needs_own(self, engine: Engine) -> bool:
+        """Whether the engine has listeners that have not run on the job's connection. Its writes are then refused as strays."""
+        applied = self._sample.writer or self._sample.bind
+        return any(
+            each not in pool_listeners(applied, event)
+            for event in ("connect", "checkout")
+            for each in pool_listeners(engine, event)
+        )
 
     def _stand_in(self, engine: Engine) -> StandIn:
         if engine not in self._stand_ins:

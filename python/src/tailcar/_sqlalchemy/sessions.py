@@ -1,25 +1,20 @@
 """Wraps the service's session factory, which may be synchronous or async, and scoped or not."""
 
-import logging
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
-from sqlalchemy import Connection, Engine
+from sqlalchemy import Connection
 
 from .._handler import Isolation
 from .sample import Sample
-from .scope import Registry
-from .settings import ignored
-
-log = logging.getLogger("tailcar")
+from .scope import lending
 
 
 class Sessions:
     def __init__(self, factory: Any) -> None:
         self._scoped = factory if hasattr(factory, "session_factory") and hasattr(factory, "registry") else None
         self._factory: Callable[..., Any] = factory.session_factory if self._scoped else factory
-        self._named: set[str] = set()
         self.isolations: dict[str, Isolation | None] = {}
         """For each job type, the isolation level that its sessions have asked for while they ran."""
 
@@ -37,18 +32,15 @@ class Sessions:
             return self._joining(AsyncConnection(AsyncEngine(bind.engine), bind))
         return self._joining(bind)
 
-    def registry(self) -> Registry | None:
-        """Returns the registry of a scoped session, after replacing it with Tailcar's if that has not happened yet."""
-        return Registry.install(self._scoped) if self._scoped else None
+    def borrow_scoped(self) -> None:
+        """Counts a scoped session that the import has used as the attempt's, so that its transaction does not stay open."""
+        # The scope function raises when there is no current application context, task or request.
+        with suppress(RuntimeError, LookupError):
+            if self._scoped and vars(self._scoped)["registry"].has():
+                self._scoped()
 
     def scoped_to(self, session: object) -> AbstractContextManager[None]:
-        return registry.lending(session) if (registry := self.registry()) else nullcontext()
-
-    def name_ignored(self, engine: Engine) -> None:
-        """Warns of the engine's settings that a handler's session will not have. Each setting is named only once."""
-        if names := [name for name in ignored(engine) if name not in self._named]:
-            self._named.update(names)
-            log.warning("handlers use the consumer's connection, so they ignore these engine settings: %s", ", ".join(names))
+        return lending(self._scoped, session) if self._scoped else nullcontext()
 
     def _joining(self, bind: object) -> Any:
         return self._factory(bind=bind, binds={}, join_transaction_mode="create_savepoint")

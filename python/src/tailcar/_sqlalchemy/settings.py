@@ -1,15 +1,14 @@
-"""Reads the settings of a service's engine: those that a handler's session copies, and those that it has to ignore."""
+"""Reads the settings of a service's engine, which a handler's session copies."""
 
 import inspect
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any
 
 from sqlalchemy import Engine, NullPool, create_engine
-from sqlalchemy.engine.events import ConnectionEvents, DialectEvents
-from sqlalchemy.pool.events import PoolEvents
+from sqlalchemy.engine.events import ConnectionEvents
 
 from .._handler import ISOLATIONS, Isolation
 from .._libpq import libpq
@@ -26,17 +25,12 @@ DIALECT_ARGUMENTS = {
     "max_identifier_length": "_user_defined_max_identifier_length",
     "compiler_linting": "compiler_linting",
 }
-TAKEN_EVENTS = ("before_execute", "after_execute", "before_cursor_execute", "after_cursor_execute")
 # A handler's session does not copy these execution options from the service's engine. They are for read-only transactions, and the
 # job's transaction has to write in order to mark the job as done.
 IGNORED_OPTIONS = ("postgresql_readonly", "postgresql_deferrable")
-IGNORED_CONNECT_ARGUMENTS = ("client_encoding", "connection_factory", "cursor_factory", "row_factory")
-# These PostgreSQL settings are copied from an engine's connection options into the job's transaction: common ones that any user may
-# set within a transaction, and the service's custom settings, whose names have a dot.
-TAKEN_VARIABLES = re.compile(
-    r"search_path|timezone|datestyle|intervalstyle|row_security|statement_timeout|lock_timeout|work_mem"
-    r"|default_text_search_config|default_transaction_isolation|.+\..+"
-)
+# These settings among an engine's connection options are not copied either, since Tailcar has its own for the job's transaction.
+OWN_VARIABLES = ("application_name", "client_encoding", "idle_in_transaction_session_timeout")
+EVENTS = [name for name in vars(ConnectionEvents) if not name.startswith("_") and name != "dispatch"]
 # `-c name=value` and `--name=value` in libpq's `options`, where a backslash escapes a space.
 STARTUP_OPTION = re.compile(r"(?:^|\s)(?:-c\s*|--)([\w.-]+)=((?:\\.|\S)*)")
 
@@ -66,8 +60,10 @@ class Settings:
             dialect_arguments={name: dialect[kept] for name, kept in DIALECT_ARGUMENTS.items() if dialect.get(kept) is not None},
             engine_arguments={"echo": engine.echo, "logging_name": engine.logging_name},
             execution_options={name: value for name, value in options.items() if name not in IGNORED_OPTIONS},
-            variables={name: value for name, value in variables.items() if TAKEN_VARIABLES.fullmatch(name)},
-            listeners=tuple((name, each) for name in TAKEN_EVENTS for each in _own_listeners(engine, _bare_engine(), name)),
+            variables={name: value for name, value in variables.items() if name not in OWN_VARIABLES},
+            listeners=tuple(
+                (name, each) for name in EVENTS for each in own_listeners(engine, name) if each not in _of_all_engines(name)
+            ),
         )
 
 
@@ -80,41 +76,23 @@ def strictest(*levels: Isolation | None) -> Isolation | None:
     return max(filter(None, levels), key=ISOLATIONS.index, default=None)
 
 
-def ignored(engine: Engine) -> list[str]:
-    """Returns the names of the engine's settings that a handler's session will not have, for a warning.
-
-    The pool, the login and autocommit are not listed, since a handler is expected to use Tailcar's connection in place of the
-    engine's.
-    """
-    bare = _bare_engine()
-    targets = (engine, bare, ConnectionEvents), (engine.pool, bare.pool, PoolEvents), (engine.dialect, bare.dialect, DialectEvents)
-    return [
-        *(name for name in IGNORED_OPTIONS if engine.get_execution_options().get(name)),
-        *(name for name in IGNORED_CONNECT_ARGUMENTS if name in _connect_arguments(engine)),
-        *(name for name in _variables(engine) if not TAKEN_VARIABLES.fullmatch(name)),
-        *(
-            f"the listener {getattr(listener, '__name__', listener)} for {name}"
-            for target, bare_target, events in targets
-            for name in vars(events)
-            if not name.startswith("_") and name not in ("dispatch", *TAKEN_EVENTS)
-            for listener in _own_listeners(target, bare_target, name)
-            if not _is_builtin(listener)
-        ),
-    ]
+def own_listeners(target: Any, event: str) -> list[Callable[..., Any]]:
+    """Returns the listeners of an engine or a pool for `event`, without SQLAlchemy's and Tailcar's."""
+    return [listener for listener in getattr(target.dispatch, event) if not _is_builtin(listener)]
 
 
-def _own_listeners(target: Any, bare: Any, event: str) -> Iterator[Callable[..., Any]]:
-    """Yields the listeners of `target` for `event`.
+def pool_listeners(engine: Engine | None, event: str) -> list[Callable[..., Any]]:
+    return own_listeners(engine.pool, event) if engine and engine.dialect.name == "postgresql" else []
 
-    Listeners that `bare`, a default object of the same kind, has too are left out. They are registered on the class, and so apply
-    to the job's connection anyway.
-    """
-    return (listener for listener in getattr(target.dispatch, event) if listener not in list(getattr(bare.dispatch, event)))
+
+def _of_all_engines(event: str) -> list[Callable[..., Any]]:
+    """Returns the listeners that are registered on the class, and so apply to the job's connection anyway."""
+    return list(getattr(_bare_engine().dispatch, event))
 
 
 def _is_builtin(listener: Callable[..., Any]) -> bool:
     # SQLAlchemy wraps some of the service's listeners in functions of its own, whose closures hold the original.
-    wrapped = _closure(listener).get("strong_fn") or _closure(listener).get("fn")
+    wrapped = next(filter(None, map(_closure(listener).get, ("strong_fn", "fn", "orig_fn"))), None)
     is_its_own = str(getattr(listener, "__module__", "")).startswith(("sqlalchemy.", "tailcar."))
     return is_its_own and (wrapped is None or _is_builtin(wrapped))
 

@@ -28,12 +28,12 @@ class StandIn(Connection):
         self.shared, self.settings = transaction, settings
         # Hide the parameters in errors: an error's text is stored and shown, and the parameters would be the users' data.
         engine = Engine(dialect.pool, dialect, dialect.url, query_cache_size=0, hide_parameters=True, **settings.engine_arguments)
-        super().__init__(engine, _Checkout(dialect, transaction, settings.variables, is_async=is_async))
-        self.execution_options(**{"compiled_cache": dialect.compiled, **settings.execution_options})
         for name, listener in settings.listeners:
             # These listeners come from the service's engine, where SQLAlchemy has already wrapped each `before_` listener to return
             # the statement and its parameters. `retval=True` keeps it from wrapping them again.
-            event.listen(self, name, listener, retval=name.startswith("before_"))
+            event.listen(engine, name, listener, retval=name.startswith("before_"))
+        super().__init__(engine, _Checkout(dialect, transaction, settings.variables, is_async=is_async))
+        self.execution_options(**{"compiled_cache": dialect.compiled, **settings.execution_options})
         if not self.in_transaction():
             # `begin` sends nothing to the server here. It only tells SQLAlchemy that a transaction is open, so that the session
             # uses a savepoint.

@@ -16,7 +16,7 @@ from .._call import Call
 
 A_WRITE = update(table("job", schema="tailcar_outbox"))
 FLUSHES_BEFORE_TEXT = not sqlalchemy.__version__.startswith(("1.", "2.0."))
-# A service on SQLAlchemy 1.4 can enqueue, but lacks the events that `dropped` needs.
+# A service on SQLAlchemy 1.4 can enqueue, but lacks the events that `unsaved` needs.
 IS_WATCHABLE = not sqlalchemy.__version__.startswith("1.")
 
 
@@ -29,12 +29,18 @@ def execute(db: Connection | Session | scoped_session[Any], call: Call[Any]) -> 
             db._autoflush()
         with _as_if_flushing(db):
             result = db.execute(text(call.sql), call.parameters, bind_arguments={"clause": A_WRITE})
+    row = result.one()
     # A listener may have replaced the result with one that has no connection.
-    if call.origins and IS_WATCHABLE and (connection := getattr(result, "connection", None)):
-        from .dropped import watch
+    if isinstance(db, Session) and IS_WATCHABLE and _has_changed(call, row) and (connection := getattr(result, "connection", None)):
+        from . import unsaved
 
-        watch(db, connection, call.origins)
-    return result.one()
+        unsaved.record(db, connection, unsaved.CALL)
+    return row
+
+
+def _has_changed(call: Call[Any], row: Any) -> bool:
+    """Whether the call needs a commit. An enqueue returns a list of ids and one of outcomes, and the other calls one value."""
+    return call.writes and ("CREATED" in row[1] if len(row) > 1 else row[0] not in ("unknown", "finished", "too_late"))
 
 
 def writer(session: Session) -> Engine | Connection:

@@ -14,18 +14,17 @@ from typing import Any
 
 from .. import _log
 from .._claim import Claim
-from .._consumer import CLAIM_LOST
 from .._deadline import Stopped
 from .._driver import CallbackFailed, Connection
-from .._errors import Later, causes, sqlstate
-from .._failure import Failure, explain, is_obstacle
+from .._errors import CLAIM_LOST, Later, causes, sqlstate
+from .._failure import TASK_FAILED, Failure, explain, is_obstacle
 from .._handler import Handler, Isolation
 from .._hook import AttemptResult
 from .._login import Fetch
 from .._login_guard import RETRY_SECONDS, LoginRefused
 from .._loop import Awaiter
 from .._pipeline import Pipeline
-from .._runner import Clock, Runner
+from .._runner import Clock, Runner, in_new_context
 from .._stop import StopSignal
 from .parent import Message, Send
 from .shutdown import Shutdown
@@ -88,6 +87,7 @@ class Attempts(Runner):
         self.lifespan.enter()
         self.database.close_all()
 
+    @in_new_context
     def run(self, request: Message, control: Control) -> bool:
         """Runs the job in `request`, and reports its outcome to the worker's parent process, which has claimed it.
 
@@ -188,7 +188,7 @@ class Attempts(Runner):
         failure = Failure.of(error, self.database.is_lost)
         if handler.has_transaction and (sqlstate(error) == IDLE_TOO_LONG or was_cut_off):
             return replace(failure, text=f"{failure.text.rstrip()} ({IDLE_REMEDY.format(idle_max)})")
-        if failure.kind == "transient" and failure.wait is None and not _was_stopped(error):
+        if (failure.kind == "transient" or failure.reason == TASK_FAILED) and failure.wait is None and not _was_stopped(error):
             if self._shutdown.terminated_at >= began:
                 why = f"its process received SIGTERM, and so probably did its subprocesses: {failure.text}"
                 return Failure("blocked", why, reason="SHUTDOWN")

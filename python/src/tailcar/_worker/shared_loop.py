@@ -19,6 +19,7 @@ from weakref import WeakSet
 from .._forks import ending_forks
 from .._green import Queue
 from .._loop import CANCEL_SECONDS, CANCEL_TRIES, Loop
+from .._stop import StopSignal
 
 T = TypeVar("T")
 
@@ -122,11 +123,16 @@ class JobLoop(Executor):
         self._calls.put(call)
         return future
 
-    def cancel(self) -> None:
+    def cancel(self, stop: StopSignal) -> None:
         """Cancels the handler's task. Any thread may call this, even before the handler has begun."""
+
+        def cancel() -> None:
+            if self._handler and self._handler.cancel():
+                stop._was_told = True
+
         self._is_cancelled = True
         if self._is_running:
-            self._shared.get().call_soon_threadsafe(lambda: self._handler and self._handler.cancel())
+            self._shared.get().call_soon_threadsafe(cancel)
 
     def when_responsive(self, callback: Callable[[], object]) -> None:
         """Calls `callback` from the event loop if the job's handler is running there, so that a blocked loop never calls it.

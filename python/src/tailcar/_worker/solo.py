@@ -35,8 +35,7 @@ class SignalClock(LeaseClock):
     def _interrupt(self, *_: object) -> None:
         self._is_interrupted = True
         if self._running:
-            self._running._set()
-            raise interrupted()
+            self._running._interrupt(interrupted())
 
 
 def serve(request: Message | None, attempts: Attempts, parent: Parent, clock: SignalClock, ready: Callable[[], Message]) -> None:

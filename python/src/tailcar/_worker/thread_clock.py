@@ -22,7 +22,7 @@ class ThreadClock:
         """`reason` is `timeout` for that of the job's type, `deadline` for the end of an invocation, or a worker's own word."""
         self.reason = reason
         self.signal._set()
-        self.loop.cancel()
+        self.loop.cancel(self.signal)
 
     def idle_max(self, timeout: timedelta | None) -> timedelta:
         """A job in a thread has no transaction, so nothing limits how long it may be idle."""
@@ -34,7 +34,7 @@ class ThreadClock:
             raise self.stopped(timeout)
         try:
             yield
-        except (Exception, asyncio.CancelledError) as error:
+        except (Exception, asyncio.CancelledError, Stopped) as error:
             # Even after a request to stop, an exception that says what should become of the job, such as `Permanent`, is respected.
             if not self.reason or any(isinstance(each, Permanent | Retry | Later | Busy | GroupBusy) for each in causes(error)):
                 raise

@@ -6,13 +6,16 @@ The package `tailcar.django` is also a Django app. In INSTALLED_APPS, it makes `
 import asyncio
 import inspect
 import logging
-from collections.abc import Awaitable, Callable, Mapping
+import threading
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from functools import cache
 from typing import Any
 
 from asgiref.sync import sync_to_async
 from django.core import checks
+from django.core.cache import caches
 from django.db import DEFAULT_DB_ALIAS, close_old_connections, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
@@ -23,8 +26,7 @@ from .._django.orm_thread import check_asgiref, run_with_orm_in_caller
 from .._django.outages import mark_if_broken, watch_errors
 from .._django.pool import JobPool
 from .._django.sessions import Sessions, before_each_session, close_with_pool, is_obsolete
-from .._django.strays import watch_connections
-from .._django.tenant import TenantReset
+from .._django.tenant import restoring_tenant
 from .._driver import Connection, Driver
 from .._errors import Error
 from .._failure import explain
@@ -51,9 +53,6 @@ class Django(Driver[BaseDatabaseWrapper]):
     `DATABASES` says. Under `manage.py tailcar` it keeps those of `DATABASES`.
     """
 
-    _tenant: TenantReset
-    """Resets the role, the search path and the tenant of django-tenants after a job. `_log_in` sets it before the first job."""
-
     def __init__(self, using: str = DEFAULT_DB_ALIAS) -> None:
         self._using = using
         self._own_options: dict[str, Any] | None = None
@@ -63,12 +62,13 @@ class Django(Driver[BaseDatabaseWrapper]):
         self._pool: JobPool | None = None
         self._sessions = Sessions(using)
         self._mail_limit = MailLimit()
+        self._caches = threading.local()
+        self._of_orm_thread = ExitStack()
 
     def _check_packages(self) -> None:
         check_asgiref()
 
     def _start(self, set_up: Callable[[Any], None]) -> None:
-        watch_connections()
         self._sessions.start(set_up)
         self._mail_limit.install()
 
@@ -91,7 +91,6 @@ class Django(Driver[BaseDatabaseWrapper]):
         # Import the project only after the login is set, since an import may run a query.
         _import_project()
         self._sessions.listen()
-        self._tenant = TenantReset(database)
 
     def _connect(self, parameters: Mapping[str, str]) -> Connection:
         self._log_in(parameters)
@@ -114,6 +113,11 @@ class Django(Driver[BaseDatabaseWrapper]):
         database = connections[self._using]
         return database.connection is None or is_obsolete(database) or not database.is_usable()
 
+    @contextmanager
+    def _around_job(self) -> Iterator[None]:
+        with _keeping_caches(self._caches), restoring_tenant(connections[self._using]):
+            yield
+
     def _begin_external(self) -> None:
         self._refresh_connections()
         if self._pool and not self._sessions.is_in_main_thread():
@@ -135,20 +139,15 @@ class Django(Driver[BaseDatabaseWrapper]):
             # error wrapper, but psycopg's own methods, such as `copy`, bypass that. So check here too.
             mark_if_broken(error, connections[self._using])
             raise
-        finally:
-            self._restore_tenant()
-
-    def _restore_tenant(self) -> None:
-        self._tenant.restore_backend(database := connections[self._using])
-        if not is_obsolete(database):
-            self._tenant.restore_server(database)
 
     async def _with_fresh_orm_thread(self, handler: Awaitable[object]) -> None:
-        """Awaits `handler`, after resetting the connections of the separate thread in which Django's async ORM runs its queries."""
+        """Awaits `handler`, after refreshing the separate thread in which Django's async ORM runs its queries."""
 
         def refresh() -> None:
+            # The previous job's tenant is undone only now, since a stopped handler's query may have kept that thread busy.
+            self._of_orm_thread.close()
+            self._of_orm_thread.enter_context(restoring_tenant(connections[self._using]))
             self._refresh_connections()
-            self._restore_tenant()
 
         await sync_to_async(refresh)()
         await handler
@@ -186,6 +185,20 @@ class Django(Driver[BaseDatabaseWrapper]):
         # A session that is kept between jobs may have been cut meanwhile. With health checks, Django replaces it at the first
         # query.
         settings["CONN_HEALTH_CHECKS"] = True
+
+
+@contextmanager
+def _keeping_caches(kept: threading.local) -> Iterator[None]:
+    """Carries Django's cache backends, which it keeps in a context variable, to this thread's next job, or each would reconnect."""
+    current = vars(caches)["_connections"]
+    # A test that overrides the setting CACHES replaces `current`.
+    backends = vars(kept).setdefault(current, {})
+    for alias, backend in backends.items():
+        caches[alias] = backend
+    try:
+        yield
+    finally:
+        backends.update({alias: caches[alias] for alias in caches if hasattr(current, alias)})
 
 
 def _replace_login(settings: dict[str, Any], parameters: Mapping[str, str]) -> None:

@@ -25,6 +25,7 @@ from .._call import Call
 from .._claim import read_death
 from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, frameworks_of
 from .._django.task import ID_LENGTH, Arguments, handler_of
+from .._errors import PayloadError
 from .._handler import Death, Timeout
 from .._job_type import Cancellation, JobType
 from .._log import current_job
@@ -87,9 +88,9 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
         result, run_at = frameworks[0].new_result(task, args, kwargs), task.run_after
         if run_at and timezone.is_naive(run_at):
             run_at = timezone.make_aware(run_at, timezone.get_default_timezone())
-        # Convert the arguments to JSON and back. As with any backend that stores JSON, a number that is a dictionary's key becomes
-        # text.
         arguments = Arguments(*json.loads(json.dumps([result.args, result.kwargs])))
+        if arguments != Arguments(result.args, result.kwargs):
+            raise PayloadError(f"JSON would change the arguments of {task.module_path}: use only strings as keys, and no NaN")
         job = self._job_type(task).enqueue(connections[self._database], arguments, run_at=run_at)
         results = [result, *(each.new_result(task, args, kwargs) for each in frameworks[1:])]
         results = [replace(each, id=job.id[:ID_LENGTH], enqueued_at=timezone.now()) for each in results]
@@ -121,6 +122,7 @@ def options(
 
     With `atomic`, the task's rows commit with its completion, and so exactly once. `every` is a cron expression, at whose ticks the
     task is enqueued without arguments. `on_failure` is a task that is enqueued with the same arguments whenever this one dies.
+    A task that is not atomic dies of an exception, unless it has `retry_for` or `max_attempts`.
     `timeout` is as in `Pipeline.transaction`, and the other options are those of `JobType`.
     """
     given = {name: value for name, value in locals().items() if value is not (... if name == "timeout" else None)}
@@ -171,7 +173,7 @@ def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
     autodiscover_modules("tasks")
     for path, task in sorted(_by_path(backend).items()):
         job_type, chosen = found._job_type(task), found._options(task)
-        pipeline._add(handler_of(task, job_type, atomic=chosen.atomic, timeout=chosen.timeout))
+        pipeline._add(handler_of(task, job_type, atomic=chosen.atomic, retries=chosen.has_retries(), timeout=chosen.timeout))
         if chosen.every:
             pipeline._schedule(chosen.every, job_type, Arguments(), None, path)
         if chosen.on_failure:
@@ -185,13 +187,17 @@ def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
 @dataclass(frozen=True)
 class _Options:
     atomic: bool = False
-    retry_for: timedelta = timedelta(days=1)
+    retry_for: timedelta | None = None
     max_attempts: int | None = None
     max_age: timedelta | None = None
     timeout: Timeout = ...
     every: str | None = None
     on_failure: str | None = None
     """The dotted path of the task that is enqueued when this one dies."""
+
+    def has_retries(self) -> bool:
+        """Whether the task is retried after an exception. It runs again after a crash in any case, while it has attempts."""
+        return self.atomic or self.retry_for is not None or self.max_attempts is not None
 
 
 def _backend(alias: str) -> Backend:

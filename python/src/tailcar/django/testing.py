@@ -7,7 +7,7 @@ import inspect
 import json
 from asyncio import CancelledError
 from collections.abc import Awaitable, Callable, Iterator
-from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager
+from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager, nullcontext
 from datetime import timedelta
 from functools import partial
 from typing import Any
@@ -16,16 +16,22 @@ from unittest.mock import patch
 from asgiref.sync import async_to_sync, sync_to_async
 from django.db import DEFAULT_DB_ALIAS, DatabaseError, connections, transaction
 
+from .. import _attempt, _strays
 from .._claim import CLAIM, Claim
 from .._consumer import FAIL, FINISH_ALONE
 from .._django.project import pipeline_of_tasks
+from .._django.strays import identity_of
+from .._django.tenant import restoring_tenant
 from .._errors import Error
 from .._failure import Failure
 from .._handler import Handler, Job
 from .._hook import AttemptResult, around
+from .._lifespan import new_context
 from .._log import about
 from .._outcome import DECLARE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations
+from .._payload import untyped
 from .._pipeline import Pipeline
+from .._stop import StopSignal, signalled_by
 from . import Django
 
 __all__ = ["published", "queued", "run_queued"]
@@ -44,7 +50,7 @@ LEASE = timedelta(hours=1)
 def queued(using: str = DEFAULT_DB_ALIAS) -> list[Job[dict[str, Any]]]:
     """Returns the jobs that have not run yet, including scheduled ones, oldest first. Their payloads are plain JSON."""
     return [
-        Job(job_id, json.loads(payload), key, 1, max_attempts, 0, due, group, None, job_type, trace)
+        Job(job_id, untyped(payload), key, 1, max_attempts, 0, due, group, None, job_type, trace)
         for job_id, payload, key, max_attempts, due, group, job_type, trace in _rows(using, LIST)
     ]
 
@@ -90,14 +96,21 @@ def _run_due(pipeline: Pipeline[Any], using: str) -> list[Outcome]:
             raise Error(f"the pipeline has no handler for {job_type} jobs")
         _rows(using, UNPARK, job_id)
         claim = Claim.of(_rows(using, CLAIM, destination, message, LEASE, None)[0])
-        error = _attempt(pipeline, claim, using) if claim.action == "RUN" else None
+        error = new_context({}).run(_run, pipeline, claim, using) if claim.action == "RUN" else None
         outcomes[job_id] = Outcome(_rows(using, STATE, job_id)[0][0], error)
     return list(outcomes.values())
 
 
-def _attempt(pipeline: Pipeline[Any], claim: Claim, using: str) -> BaseException | None:
+def _run(pipeline: Pipeline[Any], claim: Claim, using: str) -> BaseException | None:
     handler, result = pipeline._handlers[claim.job_type], AttemptResult()
-    with _kept_open(), about(claim), around(pipeline._hook, claim, result):
+    with (
+        _kept_open(),
+        about(claim),
+        restoring_tenant(connections[using]),
+        _attempt.running(is_alone=True, in_test=True) as attempt,
+        signalled_by(StopSignal()),
+        around(pipeline._hook, claim, attempt, result),
+    ):
         try:
             with transaction.atomic(using) if handler.has_transaction else _like_autocommit(using):
                 _call(handler, claim, using)
@@ -113,9 +126,11 @@ def _call(handler: Handler, claim: Claim, using: str) -> None:
     async def wait(awaitable: Awaitable[object]) -> None:
         await awaitable
 
-    lent = [connections[using]] if handler.has_transaction else []
-    if inspect.isawaitable(returned := handler(claim.job(handler.job_type), *lent)):
-        async_to_sync(wait)(returned)
+    job, database = claim.job(handler.job_type), connections[using]
+    _attempt.begin()
+    with _strays.refusing(_strays.Lent(identity_of(database), database)) if handler.has_transaction else nullcontext():
+        if inspect.isawaitable(returned := handler(job, *[database] * handler.has_transaction)):
+            async_to_sync(wait)(returned)
 
 
 @contextmanager

@@ -31,7 +31,8 @@ begin
     return (
         select case
             when job.job_type <> job_type collate "C" then 'TYPE'
-            when job.payload <> payload then 'PAYLOAD'
+            -- Python stores the names of a model's unset fields under this key, which is no part of the request.
+            when job.payload - 'tailcar:unset' <> payload - 'tailcar:unset' then 'PAYLOAD'
             when job.destination <> destination collate "C" then 'DESTINATION'
             when (job.dataset, job.window_start, job.window_generation)
                  is distinct from (dataset collate "C", window_start, window_generation) then 'WINDOW'

@@ -38,8 +38,8 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use tracing::info;
 use tracing::level_filters::LevelFilter;
-use tracing::{info, warn};
 
 use self::fork_server::ForkServer;
 use self::options::LogFormat;
@@ -73,10 +73,7 @@ pub async fn run(mut options: Options) -> Result<(), Error> {
     let db = database.unchecked_pool(CONNECTIONS);
     let description = options.pipeline.describe()?;
     let described = Described::read(&description)?;
-    if let Some(hazard) = &described.fork_hazard {
-        warn!("{hazard}");
-        options.preload = false;
-    }
+    add_reserve(&mut options, &described);
     let (shutdown, running) = io::pipe()?;
     let mut pool = Pool::new(described, options.processes.into(), options.threads.into(), shutdown);
     pool.settings = database.django().map(Django::settings);
@@ -110,6 +107,21 @@ pub async fn run(mut options: Options) -> Result<(), Error> {
     pool.end();
     slots.join_all().await;
     ended
+}
+
+/// A worker with several destinations keeps its last free process or thread for one that has none. This adds that reserve, or two
+/// processes would leave each destination only one, and a single hung job would stop it.
+fn add_reserve(options: &mut Options, described: &Described) {
+    if described.destinations().into_iter().filter(|name| options.runs(name)).count() < 2 {
+        return;
+    }
+    match (options.processes, if described.has_only_transactions() { 1 } else { options.threads }) {
+        // Whoever asks for one job at a time gets no second one beside it.
+        (1, 1) => {}
+        (_, 1) => options.processes += 1,
+        (1, 2) => options.threads += 1,
+        _ => {}
+    }
 }
 
 fn start_processes(pool: &Arc<Pool>, options: &Arc<Options>) -> JoinSet<()> {

@@ -49,9 +49,6 @@ use crate::Error;
 #[derive(Deserialize)]
 pub(super) struct Described {
     pub has_lifespan: bool,
-    /// Why the user's service would break in a forked process, if it would. The worker then logs this and turns `--preload`
-    /// off. The Python library reports it only if preloading is on by default, and not if the user has asked for it.
-    pub fork_hazard: Option<String>,
     job_types: Vec<DescribedType>,
 }
 

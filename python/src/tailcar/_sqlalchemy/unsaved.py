@@ -1,0 +1,173 @@
+"""Notices when a session is closed with changes that nobody has committed or rolled back.
+
+In a handler, any such change fails the attempt. Elsewhere closing raises only if all changes were Tailcar's, as when code that
+comes from a broker commits and then enqueues. A transaction with the service's own rows too was abandoned as a whole.
+
+SQLAlchemy has no event before a session is closed, so importing this module wraps the methods that close one.
+"""
+
+import logging
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import wraps
+from traceback import walk_stack
+from typing import Any
+from weakref import WeakKeyDictionary, WeakSet
+
+from sqlalchemy import Connection, event
+from sqlalchemy.orm import Session, SessionTransaction, scoped_session
+
+from .. import _attempt
+from .._errors import Permanent, Uncommitted
+from .stand_in import StandIn
+
+log = logging.getLogger("tailcar")
+
+ROWS, CALL = "rows", "call"
+DROPPED = (
+    "the session was closed without a commit, so its enqueue, publish, cancel or reschedule had no effect: "
+    "commit after that call, or roll back"
+)
+# A write keeps this lock on its table, whereas a locking read takes a weaker one.
+HAS_ONLY_CALLS = """select pg_current_xact_id_if_assigned() is not null and not exists (
+                        select from pg_locks join pg_class on oid = relation
+                         where pid = pg_backend_pid() and mode = 'RowExclusiveLock' and relkind in ('r', 'p', 'f')
+                           and relnamespace <> 'tailcar_outbox'::regnamespace)"""
+# `AsyncSession.close` sets this attribute of its `Session`, since the greenlet that closes that cannot see the caller's exception.
+IS_FAILING = "_tailcar_is_failing"
+
+# What each transaction or savepoint has written, and on which connection. A rollback drops the entry together with its key.
+_changes: WeakKeyDictionary[SessionTransaction, dict[str, Connection]] = WeakKeyDictionary()
+_with_savepoints: WeakSet[Session] = WeakSet()
+
+
+def record(session: Session, connection: Connection, what: str) -> None:
+    # A session that was given a connection leaves the commit to the connection's owner.
+    commits_anyway = isinstance(session.bind, Connection) or getattr(connection.connection, "autocommit", False)
+    if (isinstance(connection, StandIn) or not commits_anyway) and (transaction := _innermost(session)):
+        _changes.setdefault(transaction, {})[what] = connection
+        if transaction.nested and session not in _with_savepoints:
+            _with_savepoints.add(session)
+            event.listen(session, "after_commit", _release_savepoint)
+
+
+def has_changes(session: Session) -> bool:
+    return session.is_active and bool(_written(session) or _has_pending(session))
+
+
+def lost_rows(how: str) -> Permanent:
+    # A retry would lose the rows again, and repeat the handler's other effects.
+    return Permanent("UNCOMMITTED", f"{how}, so its changes were lost: call commit() first, or rollback() to discard them")
+
+
+def _innermost(session: Session) -> SessionTransaction | None:
+    return session.get_nested_transaction() or session.get_transaction()
+
+
+def _release_savepoint(session: Session) -> None:
+    if (savepoint := session.get_nested_transaction()) and savepoint.parent:
+        _changes.setdefault(savepoint.parent, {}).update(_changes.pop(savepoint, {}))
+
+
+def _written(session: Session) -> dict[str, Connection]:
+    transaction, found = _innermost(session), {}
+    while transaction:
+        found.update(_changes.get(transaction, {}))
+        transaction = transaction.parent
+    return found
+
+
+def _has_pending(session: Session) -> bool:
+    return bool(session.new or session.deleted or any(map(session.is_modified, session.dirty)))
+
+
+def _is_failing() -> bool:
+    """Whether an exception is passing. Flask has caught a view's exception by the time it closes the session, but passes it on."""
+    teardowns = (frame for frame, _ in walk_stack(sys._getframe()) if frame.f_code.co_name == "do_teardown_appcontext")
+    errors = (sys.exc_info()[1], *(frame.f_locals.get("exc") for frame in teardowns))
+    return any(isinstance(error, BaseException) and not isinstance(error, GeneratorExit) for error in errors)
+
+
+def _error_of_closing(session: Session) -> BaseException | None:
+    is_failing = vars(session).pop(IS_FAILING, False)
+    if (attempt := _attempt.current()) and attempt.is_in_handler():
+        if has_changes(session) and not (is_failing or _is_failing()):
+            return attempt.refuse(lost_rows("the handler closed a session without a commit"))
+    elif _has_only_calls(session):
+        error = Uncommitted(DROPPED)
+        if not (is_failing or _is_failing()):
+            return error
+        # A failed job is retried, and then makes the call again.
+        if not attempt:
+            log.disabled = False  # `dictConfig` may have disabled this logger: see `_log.enable`.
+            log.error("%s", error, stack_info=True)
+    return None
+
+
+def _has_only_calls(session: Session) -> bool:
+    if (connection := _written(session).get(CALL)) and session.is_active and not _has_pending(session):
+        # Ask the server, since nothing has watched the statements before the call. That fails if the transaction has failed.
+        with suppress(Exception):
+            return bool(connection.exec_driver_sql(HAS_ONLY_CALLS).scalar())
+    return False
+
+
+@contextmanager
+def _clearing(scoped: Any) -> Iterator[None]:
+    """`remove` closes the session before it clears the registry, so an error would leave the session to the next request."""
+    try:
+        yield
+    except (Uncommitted, Permanent):
+        scoped.registry.clear()
+        raise
+
+
+def _checking(close: Any) -> Any:
+    @wraps(close)
+    def checked_close(session: Session) -> None:
+        error = _error_of_closing(session)
+        close(session)
+        if error:
+            raise error
+
+    return checked_close
+
+
+def _wrap_plain() -> None:
+    # SQLAlchemy 2.0.22 has added `reset`, which discards changes as `close` does.
+    for name in {"close", "reset"} & vars(Session).keys():
+        setattr(Session, name, _checking(getattr(Session, name)))
+    remove = scoped_session.remove
+
+    @wraps(remove)
+    def checked_remove(scoped: Any) -> None:
+        with _clearing(scoped):
+            remove(scoped)
+
+    scoped_session.remove = checked_remove  # type: ignore[method-assign, assignment]
+
+
+def _wrap_async() -> None:
+    from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
+
+    close, remove = AsyncSession.close, async_scoped_session.remove
+
+    @wraps(close)
+    def checked_close(session: AsyncSession) -> Any:
+        # This is no coroutine, since `async with` runs the closing in a new task.
+        vars(session.sync_session)[IS_FAILING] = _is_failing()
+        return close(session)
+
+    @wraps(remove)
+    async def checked_remove(scoped: Any) -> None:
+        with _clearing(scoped):
+            await remove(scoped)
+
+    AsyncSession.close, async_scoped_session.remove = checked_close, checked_remove  # type: ignore[method-assign, assignment]
+
+
+_wrap_plain()
+# A synchronous service may lack the package greenlet.
+with suppress(ImportError):
+    _wrap_async()
