@@ -12,10 +12,10 @@ import psutil
 import psycopg
 from drivers import WORK, Work, load
 from psycopg.rows import namedtuple_row
-from tailcar import _batch
-from tailcar._consumer import Consumer
-from tailcar._deadline import Deadline
-from tailcar._login import Login
+from tailcar._connections.login import Login
+from tailcar._consumer import batch as _batch
+from tailcar._consumer.consumer import Consumer
+from tailcar._running.deadline import Deadline
 
 SUCCEEDED = "select count(*) from tailcar_outbox.job where status = 'SUCCEEDED'"
 POOLER_PORT = os.environ.get("POOLER_PORT")

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from tailcar._batch_rule import Concurrency, Invocation
+from tailcar._consumer.batch_rule import Concurrency, Invocation
 
 if sys.version_info >= (3, 11):
     import tomllib

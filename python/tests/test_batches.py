@@ -11,8 +11,8 @@ import pytest
 import tailcar
 from django.db import connection
 from subject import DRIVERS, WORK, Work, until
-from tailcar import _batch
-from tailcar._deadline import Deadline
+from tailcar._consumer import batch as _batch
+from tailcar._running.deadline import Deadline
 from test_function import invoke, records
 
 ROWS = tailcar.JobType("rows", Work, destination="work")

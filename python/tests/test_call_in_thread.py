@@ -11,8 +11,9 @@ from types import SimpleNamespace
 import pytest
 import sqlalchemy as sa
 import tailcar
-from tailcar import _call_in_thread, _wake
+from tailcar import _call_in_thread
 from tailcar._call_in_thread import call_in_thread
+from tailcar._enqueuing import wake as _wake
 from tailcar._sqlalchemy import identity
 from test_sqlalchemy import url_of
 from test_wake import sqs  # noqa: F401

@@ -10,9 +10,9 @@ from urllib.parse import urlsplit
 import pytest
 import tailcar
 from subject import WORK
-from tailcar._consumer import Consumer
-from tailcar._deadline import Deadline
-from tailcar._login import Login
+from tailcar._connections.login import Login
+from tailcar._consumer.consumer import Consumer
+from tailcar._running.deadline import Deadline
 
 pytestmark = pytest.mark.slow
 DELETED, KEPT = 10, 11

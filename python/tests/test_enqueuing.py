@@ -21,7 +21,7 @@ import sqlalchemy.orm
 import tailcar
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from subject import WORK, Work
-from tailcar._login import of_url
+from tailcar._connections.login import of_url
 from tailcar.django import Django
 
 TOMORROW = datetime.now(timezone.utc) + timedelta(days=1)
@@ -149,7 +149,7 @@ def test_many_jobs_have_the_rows_that_each_has_alone(outbox, transaction):
 
 @pytest.fixture
 def parts_of_three(monkeypatch):
-    monkeypatch.setattr("tailcar._request.PART_JOBS_MAX", 3)
+    monkeypatch.setattr("tailcar._enqueuing.request.PART_JOBS_MAX", 3)
 
 
 def written(outbox):

@@ -12,9 +12,9 @@ from pathlib import Path
 import botocore.session
 import pytest
 from tailcar import Error, _roots
-from tailcar._database import Database
-from tailcar._driver import Psycopg
-from tailcar._login import Login, of_url, session_limits
+from tailcar._connections.database import Database
+from tailcar._connections.driver import Psycopg
+from tailcar._connections.login import Login, of_url, session_limits
 
 INVOKE = """
 import json, os, sys, types

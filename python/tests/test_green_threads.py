@@ -188,7 +188,7 @@ def sqs(tmp_path):
 
 
 # Waits for the call however slow the machine is.
-PATIENT = "\ntailcar._wake.PATIENCE_S = 60\n"
+PATIENT = "\ntailcar._enqueuing.wake.PATIENCE_S = 60\n"
 
 
 @each_library

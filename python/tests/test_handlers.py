@@ -291,7 +291,7 @@ def test_rows_of_a_job_that_was_cancelled_meanwhile_do_not_commit(outbox, driver
 def test_handler_that_runs_out_of_time_is_stopped_and_the_next_job_goes_back_to_the_outbox(outbox, driver, hang, monkeypatch):
     # Only the hanging job moves the clock. On a busy machine, the job before it would otherwise leave it no time to start.
     clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now, sleep=time.sleep)
-    for module in ("_deadline", "_batch"):
+    for module in ("_running.deadline", "_consumer.batch"):
         monkeypatch.setattr(f"tailcar.{module}.time", clock)
 
     def use_up_the_time(db):
@@ -311,7 +311,7 @@ def test_running_out_of_time_is_an_attempt_only_for_a_job_that_had_nearly_all_of
     pipeline, stopped = tailcar.Pipeline(), []
     # Only the slow job moves it, so a busy machine does not change whose fault it is.
     clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now, sleep=time.sleep)
-    monkeypatch.setattr("tailcar._deadline.time", clock)
+    monkeypatch.setattr("tailcar._running.deadline.time", clock)
 
     @pipeline.external(WORK)
     async def wait(job):

@@ -3,7 +3,8 @@
 from types import SimpleNamespace
 
 import pytest
-from tailcar import Error, _login
+from tailcar import Error
+from tailcar._connections import login as _login
 
 
 @pytest.fixture

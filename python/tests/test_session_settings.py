@@ -6,10 +6,10 @@ from contextlib import closing
 import pooler
 import pytest
 from subject import Outbox, until
-from tailcar import _session_settings
-from tailcar._database import Database
-from tailcar._driver import Psycopg
-from tailcar._login import Login
+from tailcar._connections import session_settings as _session_settings
+from tailcar._connections.database import Database
+from tailcar._connections.driver import Psycopg
+from tailcar._connections.login import Login
 from task_hosts import Tasks
 
 

@@ -11,8 +11,8 @@ from asgiref.sync import sync_to_async
 from django.db import connection, connections
 from drivers import LIBPQ
 from subject import DRIVERS, WORK, Work
-from tailcar._consumer import Consumer
-from tailcar._deadline import Deadline
+from tailcar._consumer.consumer import Consumer
+from tailcar._running.deadline import Deadline
 from tailcar.sqlalchemy import SQLAlchemy
 
 DJANGO = DRIVERS["django"]

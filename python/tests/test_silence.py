@@ -12,7 +12,7 @@ from worker_site import PRELOAD, Site
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="the watchdog reads the state of Linux's TCP")]
 
-QUICK = "from tailcar import _watchdog\n_watchdog.CHECK_SECONDS, _watchdog.SILENT_SECONDS = 0.1, 0.3"
+QUICK = "from tailcar._connections import watchdog as _watchdog\n_watchdog.CHECK_SECONDS, _watchdog.SILENT_SECONDS = 0.1, 0.3"
 
 
 class Proxy:

@@ -2,7 +2,7 @@
 
 import pytest
 from tailcar import Error
-from tailcar._login import of_url
+from tailcar._connections.login import of_url
 
 
 @pytest.mark.parametrize(

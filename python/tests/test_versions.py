@@ -11,7 +11,7 @@ from asgiref.sync import SyncToAsync
 from drivers.with_django import DjangoEffect
 from sqlalchemy.dialects.postgresql.base import PGDialect
 from subject import DRIVERS, WORK
-from tailcar._consumer import Consumer
+from tailcar._consumer.consumer import Consumer
 
 
 class Write:

@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 import tailcar
 from subject import WORK, Work
-from tailcar import _wake
+from tailcar._enqueuing import wake as _wake
 from test_enqueuing import TOMORROW, each_way, with_asyncpg, with_psycopg
 
 JOBS = "select count(*) from tailcar_outbox.job"

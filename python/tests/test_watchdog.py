@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 from subject import until
-from tailcar import _watchdog
+from tailcar._connections import watchdog as _watchdog
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the watchdog reads the state of Linux's TCP")
 

@@ -63,7 +63,7 @@ def test_what_a_handler_prints_or_reads_is_no_part_of_the_protocol(site):
 
 
 def test_handler_gets_its_job_as_in_lambda(site, monkeypatch):
-    monkeypatch.setattr(tailcar._trace._source, "header", lambda: "00-trace")
+    monkeypatch.setattr(tailcar._enqueuing.trace._source, "header", lambda: "00-trace")
     fields = "job.job_type, job.key, job.group, job.trace_header, job.deferrals, job.enqueued_at.year > 2000"
     job_id = site.add(f"assert ({fields}) == ('calls', 'ключ', 'acme', '00-trace', 0, True)", CALLS, key="ключ", group="acme")
 
@@ -306,7 +306,9 @@ def test_connection_of_a_process_ends_when_the_responses_of_its_server_stop_arri
     lose = "import socket, test_watchdog; test_watchdog.vanish(socket.socket(fileno=os.dup(db.fileno())))"
     job_id = site.add(f"if not Path('lost').exists(): note('lost'); {lose}; db.execute('select %s', ['x' * 10**7])")
 
-    site.start(module="from tailcar import _watchdog; _watchdog.CHECK_SECONDS = _watchdog.SILENT_SECONDS = 0.3")
+    site.start(
+        module="from tailcar._connections import watchdog as _watchdog; _watchdog.CHECK_SECONDS = _watchdog.SILENT_SECONDS = 0.3"
+    )
 
     assert site.succeeded(job_id) == (1, 1)
 

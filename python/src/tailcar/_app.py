@@ -5,9 +5,9 @@ import os
 from typing import Any, NamedTuple
 
 from ._command import HANDOVER
+from ._connections.login import Fetch, preferring_url
 from ._errors import Error
 from ._libpq import libpq
-from ._login import Fetch, preferring_url
 from ._pipeline import Pipeline
 
 

@@ -9,12 +9,13 @@ from contextlib import ExitStack, closing, suppress
 from datetime import timedelta
 from typing import Any
 
-from . import _app, _green, _lifeline, _log, _memory, _output, _watchdog
-from ._failure import explain, is_obstacle
-from ._lifespan import LifespanFailed
-from ._login import DEFAULTS, Fetch, Login, of_url
+from . import _app, _green, _lifeline, _log, _memory, _output
+from ._connections import watchdog as _watchdog
+from ._connections.login import DEFAULTS, Fetch, Login, of_url
 from ._pipeline import PROTOCOL, Pipeline
 from ._preload.fork_server import ForkServer
+from ._running.failure import explain, is_obstacle
+from ._running.lifespan import LifespanFailed
 from ._worker import solo, threads
 from ._worker.attempts import Attempts
 from ._worker.parent import Message, Parent

@@ -9,9 +9,9 @@ from datetime import datetime, timedelta
 from types import EllipsisType
 from typing import Any, Generic, Literal, TypeVar, get_args
 
-from . import _attempt
-from ._forks import ending_forks
-from ._job_type import JobType, whole_seconds
+from ._enqueuing.job_type import JobType, whole_seconds
+from ._running import attempt as _attempt
+from ._running.forks import ending_forks
 
 P = TypeVar("P")
 

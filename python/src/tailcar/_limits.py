@@ -5,7 +5,7 @@ Only their types are checked here. The `tailcar` command checks their values, an
 
 from datetime import timedelta
 
-from ._job_type import JobType
+from ._enqueuing.job_type import JobType
 
 MICROSECOND = timedelta(microseconds=1)
 # Values are clamped to the largest integers that the `tailcar` command can parse from JSON. An oversized limit then fails that

@@ -15,12 +15,14 @@ import threading
 from queue import SimpleQueue
 from typing import Any, TextIO
 
-from . import _app, _batch, _green, _output, _start_failure
-from ._consumer import Consumer
-from ._deadline import Deadline
+from . import _app, _green, _output
+from ._connections.login import Login
+from ._consumer import batch as _batch
+from ._consumer import start_failure as _start_failure
+from ._consumer.consumer import Consumer
 from ._errors import Error
-from ._failure import explain
-from ._login import Login
+from ._running.deadline import Deadline
+from ._running.failure import explain
 
 log = logging.getLogger("tailcar")
 

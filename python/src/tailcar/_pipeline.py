@@ -9,15 +9,15 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
-from . import _lifespan
-from ._driver import Driver, Psycopg
+from ._connections.driver import Driver, Psycopg
+from ._enqueuing.job_type import JobType, group_name
 from ._errors import Error
 from ._handler import Handler, Isolation, Job, Timeout
-from ._hook import Hook
-from ._job_type import JobType, group_name
-from ._lifespan import MakeLifespan
 from ._limits import rules
 from ._received import ReceivedMessage
+from ._running import lifespan as _lifespan
+from ._running.hook import Hook
+from ._running.lifespan import MakeLifespan
 
 if TYPE_CHECKING:
     import psycopg

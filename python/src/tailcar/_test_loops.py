@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from ._deadline import timed_out
-from ._loop import Loop
+from ._running.deadline import timed_out
+from ._running.loop import Loop
 
 NEEDS_ASYNC_WITH = "in an async test, run async handlers with `async with tailcar_jobs(…) as jobs:` and `await jobs.run(…)`"
 

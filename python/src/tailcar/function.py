@@ -6,15 +6,19 @@ import sys
 from contextlib import closing
 from typing import Any, NoReturn
 
-from . import _app, _batch, _green, _metrics, _start_failure, _wake
-from ._consumer import Consumer
-from ._database import Database
-from ._deadline import Deadline
-from ._driver import Psycopg
-from ._failure import is_obstacle
+from . import _app, _green
+from ._connections.database import Database
+from ._connections.driver import Psycopg
+from ._connections.login import Login
+from ._consumer import batch as _batch
+from ._consumer import metrics as _metrics
+from ._consumer import start_failure as _start_failure
+from ._consumer.consumer import Consumer
+from ._enqueuing import wake as _wake
 from ._libraries import QuietLibraries
-from ._login import Login
 from ._masking import masking_errors
+from ._running.deadline import Deadline
+from ._running.failure import is_obstacle
 
 __all__ = ["handler"]
 

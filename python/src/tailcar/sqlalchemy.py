@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from sqlalchemy.orm import Session
 
-from ._driver import Connection, Driver
+from ._connections.driver import Connection, Driver
 from ._libpq import connect
 from ._sqlalchemy.connection import SQLAlchemyConnection
 from ._sqlalchemy.sessions import Sessions

@@ -21,22 +21,22 @@ from typing import Any, Protocol, TypeVar
 
 import pytest
 
-from ._claim import Claim
 from ._command import HAS_PROTOCOL, find_command
-from ._consumer import Consumer
-from ._deadline import Deadline
-from ._driver import Psycopg
+from ._connections.driver import Psycopg
+from ._connections.login import of_url
+from ._consumer.consumer import Consumer
+from ._enqueuing.job_type import JobType
+from ._enqueuing.request import enqueuing
 from ._errors import Error
 from ._handler import Handler
-from ._job_type import JobType
-from ._lifespan import LifespanFailed
-from ._login import of_url
-from ._loop import Awaiter, Loop
 from ._outcome import DECLARE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
-from ._request import enqueuing
-from ._runner import Clock
+from ._running.claim import Claim
+from ._running.deadline import Deadline
+from ._running.lifespan import LifespanFailed
+from ._running.loop import Awaiter, Loop
+from ._running.runner import Clock
 from ._test_loops import BorrowedLoop, SessionLoop
 
 __all__ = ["AsyncJobs", "Jobs", "JobsFactory", "Outcome", "PublishedEvent", "install"]

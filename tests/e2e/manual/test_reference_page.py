@@ -78,7 +78,7 @@ class ReferencePage(unittest.TestCase):
         read = strings(code(BASE, MARKET, CLI, "functions/src"), after=r"(?:\benv\s*\.\w+|environment|env::var(?:_os)?)\(")
         read |= strings(code(BASE, CLI), after="const VARIABLE: &str =")
         read |= strings(code(*(PROJECT / BASE).rglob("settings.rs")))
-        read |= set(re.findall(f'"((?:DATABASE|LEASE|STACK|TAILCAR)_{WORD})"', code(*PROJECT.glob("python/src/tailcar/*.py"))))
+        read |= set(re.findall(f'"((?:DATABASE|LEASE|STACK|TAILCAR)_{WORD})"', code(*PROJECT.glob("python/src/tailcar/**/*.py"))))
         self.assertEqual(documented("Environment variables"), read - DEFINED_BY_OTHERS)
 
     def test_dead_reasons_are_those_that_are_written(self):

@@ -6,7 +6,7 @@ from e2e.support import certificates
 from tools.stack import postgres
 from tools.stack.python import environment
 
-CONNECT = "import os, psycopg, tailcar._login as login; psycopg.connect(**login.Login(os.environ).parameters())"
+CONNECT = "import os, psycopg, tailcar._connections.login as login; psycopg.connect(**login.Login(os.environ).parameters())"
 
 
 def test_public_authority_is_trusted_unless_the_user_names_roots(server):

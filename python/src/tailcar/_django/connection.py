@@ -13,13 +13,14 @@ import django
 from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
-from .. import _log, _strays
-from .._driver import CallbackFailed, Connection
+from .. import _log
+from .._connections.driver import CallbackFailed, Connection
+from .._connections.fence import Fence, fenced
 from .._errors import Error, unsupported
-from .._fence import Fence, fenced
 from .._handler import Handler, Isolation, Job
 from .._libpq import link
-from .._loop import Loop
+from .._running import strays as _strays
+from .._running.loop import Loop
 from .orm_thread import OrmThread
 from .sessions import close, is_obsolete
 from .tenant import enter_transaction, forget_search_path, record_baseline

@@ -11,7 +11,7 @@ from urllib.parse import quote, urlencode
 
 from django.db import connections
 
-from .._login import DEFAULTS, Fetch
+from .._connections.login import DEFAULTS, Fetch
 
 # These libpq parameters are copied from Django's connection into the URL for the `tailcar` executable, so that it verifies the
 # server no less than Django does.

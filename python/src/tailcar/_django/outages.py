@@ -10,10 +10,10 @@ from typing import Any
 
 from django.db.utils import DatabaseErrorWrapper
 
-from .. import _attempt
-from .._failure import OUTBOX_LOST
+from .._connections.login_guard import log_in
 from .._libpq import link
-from .._login_guard import log_in
+from .._running import attempt as _attempt
+from .._running.failure import OUTBOX_LOST
 
 
 def watch_errors(database: Any) -> None:

@@ -20,9 +20,9 @@ from importlib import import_module
 from typing import Any
 from weakref import WeakKeyDictionary, WeakSet
 
-from .. import _stop
 from .._errors import Blocked
 from .._libpq import libpq
+from .._running import stop as _stop
 from .login import direct_copy
 from .tenant import baselines
 

@@ -1,4 +1,4 @@
-"""Shows `tailcar._strays` each statement that Django is about to send."""
+"""Shows `_running.strays` each statement that Django is about to send."""
 
 from collections.abc import Callable
 from typing import Any
@@ -9,7 +9,8 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
-from .. import _attempt, _strays
+from .._running import attempt as _attempt
+from .._running import strays as _strays
 
 _identities: WeakKeyDictionary[Any, _strays.Identity] = WeakKeyDictionary()
 

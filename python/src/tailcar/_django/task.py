@@ -15,13 +15,13 @@ from django.db import transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils import timezone
 
-from .. import _attempt
+from .._enqueuing.job_type import JobType
 from .._errors import Busy, GroupBusy, Later, PayloadError
-from .._failure import NOT_RETRIED, explain, has_lost_outbox
-from .._forks import ending_forks
 from .._handler import Handler, Job, Timeout
-from .._job_type import JobType
 from .._one_line import one_line
+from .._running import attempt as _attempt
+from .._running.failure import NOT_RETRIED, explain, has_lost_outbox
+from .._running.forks import ending_forks
 from .framework import Framework, Task, TaskResult, frameworks_of
 from .reports import mail_admins, without_error_log
 

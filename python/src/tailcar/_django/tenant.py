@@ -8,7 +8,7 @@ from weakref import WeakKeyDictionary
 
 from django.db.backends.signals import connection_created
 
-from .._session_reset import Baseline
+from .._connections.session_reset import Baseline
 
 ENTER = "select pg_catalog.set_config(key, value, true) from pg_catalog.json_each_text({}) where key in ('role', 'search_path')"
 

@@ -7,8 +7,8 @@ from typing import Any, Literal
 
 import psycopg
 
+from .._connections.fence import Fence
 from .._errors import unsupported
-from .._fence import Fence
 from . import ACTIVE
 
 CANCEL_SECONDS = 0.3
@@ -105,7 +105,7 @@ class LentConnection(psycopg.Connection[Any]):
             # Inside `with db.transaction()`, let psycopg refuse the commit with its own error. The job's transaction then goes on.
             super().commit()
         # A handler's rows may commit only together with its job, so roll back and raise. The server refuses an early commit of the
-        # job's transaction too (see `_transaction`). But it would accept one if the handler had rolled back and begun a new
+        # job's transaction too (see `_running.transaction`). But it would accept one if the handler had rolled back and begun a new
         # transaction.
         self.rollback()
         raise psycopg.ProgrammingError("a handler must not commit: use `with db.transaction()` for a savepoint")

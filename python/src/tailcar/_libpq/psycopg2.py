@@ -14,7 +14,7 @@ from typing import Any, Literal
 
 from psycopg2 import extensions
 
-from .._fence import Fence
+from .._connections.fence import Fence
 from . import ACTIVE
 
 # psycopg2 sets `closed` to this value when a connection is lost, as opposed to closed on purpose.

@@ -9,13 +9,13 @@ from typing import Any
 from sqlalchemy import Engine, NullPool, create_engine
 from sqlalchemy.orm import Session
 
-from .. import _strays
-from .._driver import Connection
+from .._connections.driver import Connection
+from .._connections.fence import fenced
 from .._errors import Error
-from .._fence import fenced
 from .._handler import Handler, Isolation, Job
 from .._libpq import Link, libpq
-from .._loop import Loop
+from .._running import strays as _strays
+from .._running.loop import Loop
 from .identity import JobsDatabase
 from .router import Router
 from .sample import Sample, plain

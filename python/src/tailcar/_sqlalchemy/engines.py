@@ -5,8 +5,9 @@ from typing import Any
 from sqlalchemy import Connection, Engine, QueuePool, event
 from sqlalchemy.exc import DisconnectionError
 
-from .. import _attempt, _strays
-from .._session_reset import Baseline
+from .._connections.session_reset import Baseline
+from .._running import attempt as _attempt
+from .._running import strays as _strays
 from .settings import own_listeners
 from .stand_in import StandIn
 

@@ -15,7 +15,7 @@ from sqlalchemy.util import greenlet_spawn
 
 from .._call_in_thread import call_in_thread
 from .._libpq import Link
-from .._strays import Identity
+from .._running.strays import Identity
 
 log = logging.getLogger("tailcar")
 

@@ -18,8 +18,9 @@ from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm import Session
 from sqlalchemy.util import ScopedRegistry, greenlet_spawn
 
-from .. import _attempt, _strays
-from .._loop import outliving_jobs
+from .._running import attempt as _attempt
+from .._running import strays as _strays
+from .._running.loop import outliving_jobs
 from . import engines, scope, unsaved  # noqa: F401
 from .sample import plain
 

@@ -40,7 +40,7 @@ class StandIn(Connection):
             self.begin()
 
     def _revalidate_connection(self) -> NoReturn:
-        # Never reconnect. Raise the driver's own error, by which `_failure` recognises a lost connection.
+        # Never reconnect. Raise the driver's own error, by which `_running.failure` recognises a lost connection.
         raise libpq().InterfaceError("the job's connection is closed, or belongs to a handler that has already finished")
 
 

@@ -7,8 +7,8 @@ import itertools
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from .._connections.fence import Fence
 from .._errors import Blocked
-from .._fence import Fence
 from .._handler import Isolation
 from .._libpq import IN_TRANSACTION, Link
 from .settings import strictest

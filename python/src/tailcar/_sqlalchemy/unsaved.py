@@ -18,8 +18,8 @@ from weakref import WeakKeyDictionary, WeakSet
 from sqlalchemy import Connection, event
 from sqlalchemy.orm import Session, SessionTransaction, scoped_session
 
-from .. import _attempt
 from .._errors import Permanent, Uncommitted
+from .._running import attempt as _attempt
 from .stand_in import StandIn
 
 log = logging.getLogger("tailcar")

@@ -12,7 +12,7 @@ from sqlalchemy import table, text, update
 from sqlalchemy.engine import Connection, Engine, Result, Row
 from sqlalchemy.orm import Session, scoped_session
 
-from .._call import Call
+from .._enqueuing.call import Call
 
 A_WRITE = update(table("job", schema="tailcar_outbox"))
 FLUSHES_BEFORE_TEXT = not sqlalchemy.__version__.startswith(("1.", "2.0."))

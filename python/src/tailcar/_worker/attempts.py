@@ -13,19 +13,19 @@ from datetime import timedelta
 from typing import Any
 
 from .. import _log
-from .._claim import Claim
-from .._deadline import Stopped
-from .._driver import CallbackFailed, Connection
+from .._connections.driver import CallbackFailed, Connection
+from .._connections.login import Fetch
+from .._connections.login_guard import RETRY_SECONDS, LoginRefused
 from .._errors import CLAIM_LOST, Later, causes, sqlstate
-from .._failure import TASK_FAILED, Failure, explain, is_obstacle
 from .._handler import Handler, Isolation
-from .._hook import AttemptResult
-from .._login import Fetch
-from .._login_guard import RETRY_SECONDS, LoginRefused
-from .._loop import Awaiter
 from .._pipeline import Pipeline
-from .._runner import Clock, Runner, in_new_context
-from .._stop import StopSignal
+from .._running.claim import Claim
+from .._running.deadline import Stopped
+from .._running.failure import TASK_FAILED, Failure, explain, is_obstacle
+from .._running.hook import AttemptResult
+from .._running.loop import Awaiter
+from .._running.runner import Clock, Runner, in_new_context
+from .._running.stop import StopSignal
 from .parent import Message, Send
 from .shutdown import Shutdown
 

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from .._green import wait_for_input
-from .._stop import StopSignal
+from .._running.stop import StopSignal
 
 
 class Shutdown:

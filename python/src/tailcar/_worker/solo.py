@@ -6,8 +6,8 @@ from contextlib import contextmanager, nullcontext
 from datetime import timedelta
 from functools import partial
 
-from .. import _stop
-from .._deadline import interrupted, limited_to
+from .._running import stop as _stop
+from .._running.deadline import interrupted, limited_to
 from .attempts import Attempts, Control, LeaseClock
 from .parent import Message, Parent
 

@@ -13,12 +13,12 @@ from contextlib import closing, suppress
 from contextvars import copy_context
 from queue import Empty
 
-from .._failure import explain
 from .._green import Queue
+from .._running.failure import explain
+from .._running.shared_loop import JobLoop, SharedLoop
+from .._running.thread_clock import ThreadClock
 from .attempts import Attempts, Control
 from .parent import Message, Parent
-from .shared_loop import JobLoop, SharedLoop
-from .thread_clock import ThreadClock
 
 
 def serve(message: Message | None, attempts: Attempts, parent: Parent, size: int, ready: Callable[[], Message]) -> None:

@@ -19,6 +19,8 @@ from django.core.cache import caches
 from django.db import DEFAULT_DB_ALIAS, close_old_connections, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
+from .._connections.driver import Connection, Driver
+from .._connections.login import Fetch, Login
 from .._django.connection import DjangoConnection
 from .._django.login import direct_copy
 from .._django.mail_limit import MailLimit
@@ -27,13 +29,11 @@ from .._django.outages import mark_if_broken, watch_errors
 from .._django.pool import JobPool
 from .._django.sessions import Sessions, before_each_session, close_with_pool, is_obsolete
 from .._django.tenant import restoring_tenant
-from .._driver import Connection, Driver
 from .._errors import Error
-from .._failure import explain
 from .._handler import Handler, Job
 from .._libpq import close_and_wait, required_options
-from .._login import Fetch, Login
-from .._loop import Awaiter
+from .._running.failure import explain
+from .._running.loop import Awaiter
 
 __all__ = ["Django"]
 

@@ -21,15 +21,15 @@ from django.db import DEFAULT_DB_ALIAS, connections
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules, import_string
 
-from .._call import Call
-from .._claim import read_death
 from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, frameworks_of
 from .._django.task import ID_LENGTH, Arguments, handler_of
+from .._enqueuing.call import Call
+from .._enqueuing.job_type import Cancellation, JobType
 from .._errors import PayloadError
 from .._handler import Death, Timeout
-from .._job_type import Cancellation, JobType
 from .._log import current_job
 from .._pipeline import Pipeline
+from .._running.claim import read_death
 from . import Django
 
 __all__ = ["Backend", "add_tasks", "cancel", "death", "options"]

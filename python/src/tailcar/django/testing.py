@@ -16,22 +16,23 @@ from unittest.mock import patch
 from asgiref.sync import async_to_sync, sync_to_async
 from django.db import DEFAULT_DB_ALIAS, DatabaseError, connections, transaction
 
-from .. import _attempt, _strays
-from .._claim import CLAIM, Claim
-from .._consumer import FAIL, FINISH_ALONE
+from .._consumer.consumer import FAIL, FINISH_ALONE
 from .._django.project import pipeline_of_tasks
 from .._django.strays import identity_of
 from .._django.tenant import restoring_tenant
+from .._enqueuing.payload import untyped
 from .._errors import Error
-from .._failure import Failure
 from .._handler import Handler, Job
-from .._hook import AttemptResult, around
-from .._lifespan import new_context
 from .._log import about
 from .._outcome import DECLARE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations
-from .._payload import untyped
 from .._pipeline import Pipeline
-from .._stop import StopSignal, signalled_by
+from .._running import attempt as _attempt
+from .._running import strays as _strays
+from .._running.claim import CLAIM, Claim
+from .._running.failure import Failure
+from .._running.hook import AttemptResult, around
+from .._running.lifespan import new_context
+from .._running.stop import StopSignal, signalled_by
 from . import Django
 
 __all__ = ["published", "queued", "run_queued"]

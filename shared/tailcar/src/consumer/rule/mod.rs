@@ -5,7 +5,7 @@
 //! - A job that is stopped at the end of the invocation loses an attempt only if it had the invocation to itself.
 //!
 //! This module does no I/O and reads no clock, so its tests can simulate hours of backlog. Python has the same rule in
-//! `_batch_rule.py`, and `tests/batches.toml` has the cases that both must pass.
+//! `batch_rule.py`, and `tests/batches.toml` has the cases that both must pass.
 
 #[cfg(test)]
 mod cases;

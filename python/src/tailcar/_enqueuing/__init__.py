@@ -1,0 +1,5 @@
+"""Writes jobs and events in the caller's transaction.
+
+`job_type` and `events` are what a service calls. `payload` encodes a payload, `request` builds the statement, `call` runs it on the
+caller's connection, and `wake` wakes an on-demand relay. `trace` supplies the trace header.
+"""

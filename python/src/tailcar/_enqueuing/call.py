@@ -1,0 +1,136 @@
+"""Runs one of the outbox's SQL functions on the caller's own connection, and so in the caller's transaction.
+
+This module imports a database driver only when it is given a connection of that driver, so none has to be installed.
+"""
+
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar
+
+from .._errors import Error, explaining_old_schema
+from .wake import wake, wake_async
+
+T = TypeVar("T")
+
+PARAMETER = re.compile(r":(\w+)")
+
+
+@dataclass(frozen=True)
+class Call(Generic[T]):
+    """One SQL statement with its parameters, and the function `read`, which turns the statement's row into the result."""
+
+    sql: str
+    """The statement, with its parameters written as `:name`."""
+    parameters: dict[str, object]
+    read: Callable[[Sequence[Any]], T]
+    writes: bool = True
+
+    def run(self, db: Any) -> T:
+        with explaining_old_schema():
+            row = self._row(db)
+        # Wake the relay, which sends committed jobs to SQS, before calling `read`. `read` may raise `Conflict` for one job, and the
+        # caller may catch that and still commit the other jobs.
+        if self.writes:
+            wake()
+        return self.read(row)
+
+    async def run_async(self, db: Any) -> T:
+        with explaining_old_schema():
+            row = await self._row_async(db)
+        if self.writes:
+            await wake_async()
+        return self.read(row)
+
+    def in_percent_style(self) -> str:
+        return PARAMETER.sub(r"%(\1)s", self.sql)
+
+    def _row(self, db: Any) -> Any:
+        if _is_of(db, "sqlalchemy", "Connection", "Session", "scoped_session"):
+            from .._sqlalchemy.writing import execute
+
+            return execute(db, self)
+        if self.writes and _is_djangos(db):
+            _require_callers_transaction(db)
+        with _cursor(db) as cursor:
+            cursor.execute(self.in_percent_style(), self.parameters)
+            return cursor.fetchone()
+
+    async def _row_async(self, db: Any) -> Any:
+        if _is_of(db, "psycopg", "AsyncConnection"):
+            from psycopg import AsyncCursor, rows
+
+            async with AsyncCursor(db, row_factory=rows.tuple_row) as cursor:
+                await cursor.execute(self.in_percent_style(), self.parameters)
+                return await cursor.fetchone()
+        if _is_of(db, "asyncpg", "Connection", "PoolConnectionProxy"):
+            numbers = {name: f"${number}" for number, name in enumerate(self.parameters, 1)}
+            return await db.fetchrow(PARAMETER.sub(lambda found: numbers[found[1]], self.sql), *self.parameters.values())
+        if _is_of(db, "sqlalchemy", "async_scoped_session"):
+            db = db()
+        if _is_of(db, "sqlalchemy", "AsyncConnection", "AsyncSession"):
+            return await db.run_sync(self._row)
+        if _is_djangos(db):
+            from asgiref.sync import sync_to_async
+
+            return await sync_to_async(self._row_in_atomic)(db)
+        raise _unfit(db)
+
+    def _row_in_atomic(self, db: Any) -> Any:
+        if not db.in_atomic_block:
+            raise TypeError(
+                "Django's async code has no transaction here: use the synchronous call inside `atomic`, via sync_to_async"
+            )
+        return self._row(db)
+
+
+def _require_callers_transaction(db: Any) -> None:
+    """Raises if the caller's transaction is on another of Django's databases, so that the call would commit by itself."""
+    from django.db import connections
+
+    from .._running.attempt import is_outside
+
+    def is_in_transaction(database: Any) -> bool:
+        # The transactions of a `TestCase` do not exist in production.
+        if blocks := database.atomic_blocks:
+            return not all(getattr(block, "_from_testcase", False) for block in blocks)
+        return database.connection is not None and not database.autocommit
+
+    if not is_in_transaction(db) and not is_outside.get():
+        for other in filter(is_in_transaction, connections.all(initialized_only=True)):
+            raise Error(
+                f"this call cannot join the transaction on the database {other.alias!r}, since the outbox is in {db.alias!r}: make "
+                f"it in transaction.on_commit(…, using={other.alias!r}), or in `with tailcar.outside_transaction():`"
+            )
+
+
+def _cursor(db: Any) -> Any:
+    """Returns the driver's default kind of cursor, since a connection's own factories may use other placeholders or row types."""
+    if _is_of(db, "psycopg", "Connection"):
+        from psycopg import Cursor, rows
+
+        return Cursor(db, row_factory=rows.tuple_row)
+    if _is_of(db, "psycopg2", "connection"):
+        from psycopg2.extensions import cursor
+
+        return db.cursor(cursor_factory=cursor)
+    if _is_djangos(db):
+        return db.cursor()
+    raise _unfit(db)
+
+
+def _is_of(db: object, package: str, *names: str) -> bool:
+    """Whether `db` is an instance of one of the named classes of `package`. Comparing names avoids importing the package."""
+    return any(base.__name__ in names and base.__module__.partition(".")[0] == package for base in type(db).__mro__)
+
+
+def _is_djangos(db: object) -> bool:
+    return getattr(db, "vendor", None) == "postgresql"
+
+
+def _unfit(db: object) -> TypeError:
+    return TypeError(
+        f"unsupported connection type {type(db).__module__}.{type(db).__name__}. Synchronous calls take a psycopg or psycopg2 "
+        "connection, a SQLAlchemy Session or Connection, or django.db.connection on PostgreSQL; those that end in _async take an "
+        "AsyncConnection, an AsyncSession or an asyncpg connection"
+    )

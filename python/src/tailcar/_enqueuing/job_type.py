@@ -1,0 +1,222 @@
+"""`JobType`, through which a service enqueues, cancels, reschedules and looks up the jobs of one kind."""
+
+import math
+import re
+from datetime import datetime, timedelta
+from typing import Any, Generic, Literal, TypeVar
+
+from . import trace as _trace
+from .call import Call
+from .payload import Codec
+from .request import Enqueued, JobRequest, enqueuing
+
+P = TypeVar("P")
+
+JobState = Literal["scheduled", "queued", "running", "retrying", "succeeded", "dead", "cancelled"]
+Cancellation = Literal["cancelled", "finished", "unknown"]
+Rescheduling = Literal["rescheduled", "too_late", "unknown"]
+
+RETRY_FOR = timedelta(days=1)
+FIRST_WAIT_SECONDS = 2
+LONGEST_WAIT_SECONDS = 3600
+# This is the database's upper limit both for a job's attempts and for its maximum age in seconds.
+NUMBER_MAX = 999_999_999
+GROUP_MAX = 256
+
+CANCEL = "select lower(outcome) from tailcar_outbox.tailcar_cancel_job(:job_type, :key)"
+RESCHEDULE = "select lower(outcome) from tailcar_outbox.tailcar_reschedule_job(:job_type, :key, cast(:run_at as timestamptz))"
+STATE = "select tailcar_outbox.tailcar_job_state(:job_type, :key)"
+
+
+class JobType(Generic[P]):
+    """A kind of work: its name, the class of its payloads, and how its jobs are retried.
+
+    `payload` is a dataclass or a pydantic model. Types with the same `destination`, which is the name by default, share a queue, a
+    consumer and its pauses. A failing job is retried for at least `retry_for`, a day by default, unless `max_attempts` is given,
+    and is dead once it is older than `max_age`. With `exclude_unset`, the fields of a pydantic model that were not set arrive
+    unset.
+
+    The `db` of each method is a connection or session of psycopg, SQLAlchemy or Django. The method runs in its transaction,
+    and does not commit.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        payload: type[P],
+        *,
+        destination: str | None = None,
+        retry_for: timedelta | None = None,
+        max_attempts: int | None = None,
+        max_age: timedelta | None = None,
+        exclude_unset: bool = False,
+    ) -> None:
+        if not name:
+            raise ValueError("job type name must not be empty")
+        if not re.fullmatch(r"[A-Za-z0-9_-]+", name if destination is None else destination):
+            raise ValueError(
+                f"the destination for job type {name} must be a valid SQS queue name: use only letters, digits, - and _"
+            )
+        if max_attempts is not None and not 1 <= max_attempts <= NUMBER_MAX:
+            raise ValueError(f"max_attempts must be between 1 and {NUMBER_MAX}")
+        attempts, self._longest_wait = _outlasting(whole_seconds("retry_for", RETRY_FOR if retry_for is None else retry_for))
+        self.name = name
+        self.destination = destination or name
+        self._max_attempts = max_attempts or attempts
+        # A service may enqueue a type that another service handles. What it leaves out then comes from that service's declaration.
+        self._states_attempts = max_attempts is not None or retry_for is not None
+        self._max_age = None if max_age is None else whole_seconds("max_age", max_age)
+        self._codec = Codec(payload, exclude_unset=exclude_unset)
+
+    def __repr__(self) -> str:
+        return f"JobType({self.name!r})"
+
+    def enqueue(
+        self,
+        db: object,
+        payload: P,
+        *,
+        key: str | None = None,
+        group: str | None = None,
+        run_at: datetime | None = None,
+        ignore_conflict: bool = False,
+    ) -> Enqueued:
+        """Writes a job, which runs if and only if the transaction commits, and not before `run_at`.
+
+        While a job of this type and `key` exists, repeating the request does nothing. Another payload, group or time raises
+        `Conflict`, as does a job that you have cancelled, unless `ignore_conflict` is set. The limits of the job's destination
+        apply to each `group` separately.
+        """
+        return enqueuing([self.job(payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict)]).run(db)[0]
+
+    async def enqueue_async(
+        self,
+        db: object,
+        payload: P,
+        *,
+        key: str | None = None,
+        group: str | None = None,
+        run_at: datetime | None = None,
+        ignore_conflict: bool = False,
+    ) -> Enqueued:
+        """`enqueue` for an asynchronous connection or session."""
+        job = self.job(payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict)
+        return (await enqueuing([job]).run_async(db))[0]
+
+    def job(
+        self,
+        payload: P,
+        *,
+        key: str | None = None,
+        group: str | None = None,
+        run_at: datetime | None = None,
+        ignore_conflict: bool = False,
+    ) -> JobRequest:
+        """Prepares a job for `enqueue_all`, without writing it. The arguments are those of `enqueue`."""
+        return JobRequest(
+            self.name,
+            self.destination,
+            self._max_attempts if self._states_attempts else None,
+            self._max_age,
+            self._codec.encode(payload),
+            None if key is None else _new_key(key),
+            None if group is None else group_name(group),
+            None if run_at is None else _aware(run_at),
+            ignore_conflict,
+            _trace.current(),
+        )
+
+    def cancel(self, db: object, key: str) -> Cancellation:
+        """Cancels the job with `key`. If it is running, its handler goes on, but its rows cannot commit."""
+        outcome: Cancellation = self._about(key, CANCEL).run(db)
+        return outcome
+
+    async def cancel_async(self, db: object, key: str) -> Cancellation:
+        """`cancel` for an asynchronous connection or session."""
+        outcome: Cancellation = await self._about(key, CANCEL).run_async(db)
+        return outcome
+
+    def reschedule(self, db: object, key: str, run_at: datetime) -> Rescheduling:
+        """Moves the waiting or cancelled job with `key` to the time `run_at`, and gives it all its attempts again."""
+        outcome: Rescheduling = self._about(key, RESCHEDULE, run_at=_aware(run_at)).run(db)
+        return outcome
+
+    async def reschedule_async(self, db: object, key: str, run_at: datetime) -> Rescheduling:
+        """`reschedule` for an asynchronous connection or session."""
+        outcome: Rescheduling = await self._about(key, RESCHEDULE, run_at=_aware(run_at)).run_async(db)
+        return outcome
+
+    def state(self, db: object, key: str) -> JobState | None:
+        """Returns the state of the job with `key`.
+
+        Returns `None` if there is no such job, or it finished so long ago that it has been removed.
+        """
+        state: JobState | None = self._about(key, STATE).run(db)
+        return state
+
+    async def state_async(self, db: object, key: str) -> JobState | None:
+        """`state` for an asynchronous connection or session."""
+        state: JobState | None = await self._about(key, STATE).run_async(db)
+        return state
+
+    def _about(self, key: str, sql: str, **more: object) -> Call[Any]:
+        return Call(sql, {"job_type": self.name, "key": _text(key), **more}, lambda row: row[0], writes=sql != STATE)
+
+    def _describe(self) -> dict[str, object]:
+        return {
+            "name": self.name,
+            "destination": self.destination,
+            "max_attempts": self._max_attempts,
+            "max_age": self._max_age,
+            "backoff_base": FIRST_WAIT_SECONDS,
+            "backoff_cap": self._longest_wait,
+        }
+
+
+def _outlasting(outage: int) -> tuple[int, int]:
+    """Returns how many attempts a job needs to outlast an outage of `outage` seconds, and the longest wait between two of them.
+
+    This is the same calculation as that of `JobType::retry_for` in Rust.
+    """
+    cap = min(max(outage // 16, FIRST_WAIT_SECONDS), LONGEST_WAIT_SECONDS)
+    # Plan for twice the outage, so that the attempts last long enough even if jitter cuts every wait in half.
+    attempts, wait, left = 1, FIRST_WAIT_SECONDS, 2 * outage
+    while wait < cap and left > 0:
+        attempts, wait, left = attempts + 1, 2 * wait, max(left - wait, 0)
+    return attempts + math.ceil(left / cap), cap
+
+
+def whole_seconds(name: str, duration: timedelta) -> int:
+    if not isinstance(duration, timedelta) or not 0 < duration.total_seconds() <= NUMBER_MAX:
+        raise ValueError(f"{name} must be a positive timedelta shorter than 31 years, not {duration!r}")
+    return math.ceil(duration.total_seconds())
+
+
+def _aware(time: datetime) -> datetime:
+    if not isinstance(time, datetime) or time.utcoffset() is None:
+        raise ValueError(f"run_at must be a timezone-aware datetime, not {time!r}")
+    return time
+
+
+def _text(key: str) -> str:
+    # If the key were not a string, PostgreSQL would find no SQL function with matching argument types, and the caller would get a
+    # misleading `SchemaTooOld`.
+    if not isinstance(key, str):
+        raise TypeError(f"key must be a string, not {key!r}")
+    if "\0" in key:
+        raise ValueError("key must not contain a NUL character")
+    return key
+
+
+def _new_key(key: str) -> str:
+    if key == "":
+        raise ValueError("key is empty: pass a key that identifies the work, or None")
+    return _text(key)
+
+
+def group_name(group: str) -> str:
+    if not isinstance(group, str):
+        raise TypeError(f"group must be a string, not {group!r}")
+    if not 1 <= len(group) <= GROUP_MAX or "\0" in group:
+        raise ValueError(f"a group name must be 1 to {GROUP_MAX} characters long and must not contain NUL")
+    return group

@@ -1,0 +1,153 @@
+"""Encodes payloads as JSON and decodes them again.
+
+A payload is stored as `jsonb`. If the handler would not get the same values back, the payload is refused before any statement runs.
+"""
+
+import dataclasses
+import json
+import math
+from collections.abc import Iterator
+from datetime import datetime, timezone
+from decimal import Decimal
+from functools import cached_property, partial
+from typing import Any, Generic, TypeVar
+
+from pydantic import BaseModel, TypeAdapter, ValidationError
+
+from .._errors import PayloadError
+
+P = TypeVar("P")
+
+BYTES_MAX = 1024 * 1024
+COMPACT = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+# This key is stored beside the payload's own. It lists the fields that were not set in each pydantic model, by the model's path.
+# The database leaves it out when it compares two requests with the same key.
+UNSET = "tailcar:unset"
+
+
+class Codec(Generic[P]):
+    def __init__(self, payload_class: type[P], *, exclude_unset: bool) -> None:
+        self._exclude_unset = exclude_unset
+        self._is_model = isinstance(payload_class, type) and issubclass(payload_class, BaseModel)
+        self._class = payload_class
+        if not (self._is_model or (isinstance(payload_class, type) and dataclasses.is_dataclass(payload_class))):
+            raise TypeError(f"the payload class must be a dataclass or a pydantic model, not {payload_class!r}")
+
+    @cached_property
+    def _adapter(self) -> TypeAdapter[P]:
+        # The adapter is built at its first use, since the payload's class may refer to one that is defined after the job type.
+        return TypeAdapter(self._class)
+
+    def encode(self, payload: P) -> str:
+        if type(payload) is not self._class:
+            raise PayloadError(f"expected a payload of type {self._class.__name__}, got {type(payload).__name__}")
+        try:
+            dump = partial(
+                self._adapter.dump_python,
+                payload,
+                by_alias=True,
+                round_trip=True,
+                exclude_unset=self._exclude_unset,
+                warnings="error",
+            )
+            plain = dump(mode="json")
+            # `_json` writes the text that is stored, but takes ten times as long as the standard encoder, and its text is never
+            # shorter. So if the standard encoder's text is too long already, skip `_json`; the payload is refused below.
+            text = COMPACT.encode(plain)
+            if len(text) <= BYTES_MAX:
+                text = _json(plain, dump())
+                if not self._exclude_unset and plain and isinstance(plain, dict) and (unset := _unset(payload)):
+                    text = f'{{"{UNSET}":{COMPACT.encode(unset)},{text[1:]}'
+            size = len(text.encode())
+        except ValueError as error:
+            raise PayloadError(f"the payload cannot be serialized as JSON: {error}") from None
+        if not text.startswith("{"):
+            raise PayloadError("the payload must be a JSON object")
+        if size > BYTES_MAX:
+            raise PayloadError(f"the payload exceeds 1 MiB ({size} bytes); store the data elsewhere and pass a reference")
+        sent, arrived = _fields(payload), _fields(self.decode(text))
+        if changed := [name for name in sent if _comparable(sent[name]) != _comparable(arrived.get(name))]:
+            raise PayloadError(f"the handler would receive a different value for {', '.join(changed)}")
+        return text
+
+    def decode(self, text: str) -> P:
+        if f'"{UNSET}"' not in text:
+            return self._validate(text)
+        payload, unset = self._validate(json.dumps(untyped(text))), json.loads(text).get(UNSET, {})
+        for path, model in _models(payload):
+            model.model_fields_set.difference_update(unset.get(path, ()))
+        return payload
+
+    def _validate(self, text: str) -> P:
+        try:
+            # Dataclasses are validated strictly. A pydantic model keeps the strictness that its own configuration sets.
+            return self._adapter.validate_json(text, strict=None if self._is_model else True)
+        except ValidationError as error:
+            # Leave the values out of the message, since it is logged and they may be confidential.
+            faults = "; ".join(f"{'.'.join(map(str, fault['loc']))}: {fault['msg']}" for fault in error.errors())
+            raise PayloadError(f"the payload does not match {self._class.__name__}: {faults}") from None
+
+
+def untyped(text: str) -> dict[str, Any]:
+    return {name: value for name, value in json.loads(text).items() if name != UNSET}
+
+
+def _unset(payload: object) -> dict[str, list[str]]:
+    found = ((path, type(model).model_fields.keys() - model.model_fields_set) for path, model in _models(payload))
+    return {path: sorted(names) for path, names in found if names}
+
+
+def _models(value: object, path: str = "") -> Iterator[tuple[str, BaseModel]]:
+    if isinstance(value, BaseModel):
+        yield path, value
+    if _has_fields(value):
+        value = _fields(value)
+    for name, each in value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ():
+        yield from _models(each, f"{path}/{name}")
+
+
+def _has_fields(value: object) -> bool:
+    return isinstance(value, BaseModel) or (dataclasses.is_dataclass(value) and not isinstance(value, type))
+
+
+def _json(value: Any, original: Any) -> str:
+    """Returns `value` as JSON that is the same in every process, and whose values survive `jsonb` unchanged.
+
+    `original` is the same value before pydantic converted it to JSON's types. It tells which lists were sets, and so must be
+    sorted.
+    """
+    if isinstance(value, dict):
+        originals = original.values() if isinstance(original, dict) and len(original) == len(value) else value.values()
+        fields = (f"{_json(name, None)}:{_json(*pair)}" for name, *pair in zip(value, value.values(), originals, strict=True))
+        return "{" + ",".join(fields) + "}"
+    if isinstance(value, list):
+        in_order = original if isinstance(original, list | tuple) and len(original) == len(value) else value
+        items = list(map(_json, value, in_order))
+        return "[" + ",".join(sorted(items) if isinstance(original, set | frozenset) else items) + "]"
+    if isinstance(value, float) and math.isfinite(value):
+        # Write every float with a decimal point. `jsonb` would turn 1e16 into plain digits, which come back as an integer.
+        digits = format(Decimal(repr(value)), "f")
+        return digits if "." in digits else f"{digits}.0"
+    if isinstance(value, str) and "\0" in value:
+        raise ValueError("PostgreSQL cannot store a string with a NUL character")
+    return json.dumps(value, ensure_ascii=False, allow_nan=False)
+
+
+def _fields(value: Any) -> dict[str, object]:
+    if isinstance(value, BaseModel):
+        return dict(value)
+    return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
+
+
+def _comparable(value: object) -> object:
+    """Converts `value` into a form that `==` compares field by field, since a dataclass need not define `==` itself."""
+    if _has_fields(value):
+        return type(value), _comparable(_fields(value))
+    if isinstance(value, dict):
+        return {name: _comparable(each) for name, each in value.items()}
+    if isinstance(value, list | tuple):
+        return list(map(_comparable, value))
+    if isinstance(value, datetime) and value.utcoffset() is not None:
+        # Compare in UTC. In Python, a time in the hour that repeats when the clocks go back equals no time in another zone.
+        return value.astimezone(timezone.utc)
+    return value

@@ -1,0 +1,81 @@
+"""The statement that claims a job, and the `Claim` that holds its result and builds the handler's `Job` from it."""
+
+import json
+import re
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime, timezone
+from typing import Any, TypeVar
+
+from .._enqueuing.job_type import JobType
+from .._enqueuing.payload import untyped
+from .._handler import Death, Job
+
+P = TypeVar("P")
+
+# `tailcar_claim` returns further details in the setting `tailcar.job`. An older schema lacks that setting. The whole statement then
+# fails and rolls the claim back, so the job loses no attempt.
+CLAIM = """select action, job_id, token::text, payload::text, key, attempt, max_attempts, deferrals,
+                  date_part('epoch', enqueued_at), current_setting('tailcar.job')
+             from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[])"""
+# PostgreSQL evaluates this condition first. During a short pause the statement therefore changes nothing, and returns no row.
+CLAIM_UNLESS_PAUSED = f"{CLAIM} where tailcar_outbox.tailcar_short_pause(%s, %s::interval) is null"
+DETAILS = ("job_type", "group", "trace_header", "dead_reason", "last_error", "death")
+PERIODIC_KEY = re.compile(r"cron:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)Z(#\d+)?", re.ASCII)
+
+
+@dataclass(frozen=True)
+class Claim:
+    action: str
+    job_id: str
+    token: str
+    payload: str
+    key: str | None
+    attempt: int
+    max_attempts: int
+    deferrals: int
+    enqueued_at: float
+    job_type: str
+    group: str | None
+    trace_header: str | None
+    dead_reason: str | None = None
+    """The reason for which the job is dead, such as `ATTEMPTS_EXHAUSTED`.
+
+    It is set only if this claim found that the job cannot run again, as after a crash in its last attempt.
+    """
+    last_error: str | None = None
+    death: dict[str, Any] | None = None
+    """The id, reason and error of the dead job, if this job was enqueued for it by `Pipeline.on_failure`. Otherwise `None`."""
+
+    @classmethod
+    def of(cls, row: Sequence[Any]) -> "Claim":
+        *columns, more = row
+        return cls(*columns, *map(json.loads(more).get, DETAILS))
+
+    def job(self, job_type: JobType[P]) -> Job[P]:
+        return self._with(job_type._codec.decode(self.payload))
+
+    def untyped_job(self) -> Job[dict[str, Any]]:
+        return self._with(untyped(self.payload))
+
+    def _with(self, payload: P) -> Job[P]:
+        tick, counts = self._tick(), (self.attempt, self.max_attempts, self.deferrals)
+        enqueued_at = tick or datetime.fromtimestamp(self.enqueued_at, timezone.utc)
+        origin = (self.job_type, self.trace_header, read_death(self.death))
+        return Job(self.job_id, payload, self.key, *counts, enqueued_at, self.group, tick, *origin)
+
+    def _tick(self) -> datetime | None:
+        """Returns the scheduled time of a periodic job, or `None` for any other job.
+
+        The time is parsed from the job's key. `enqueued_at` would be wrong for a periodic job that was enqueued late, since it then
+        holds the time of enqueuing.
+        """
+        if found := PERIODIC_KEY.fullmatch(self.key or ""):
+            with suppress(ValueError):
+                return datetime.fromisoformat(f"{found[1]}+00:00")
+        return None
+
+
+def read_death(fields: dict[str, Any] | None) -> Death | None:
+    return Death(fields["job_id"], fields["reason"], fields["error"]) if fields else None

@@ -1,0 +1,176 @@
+"""Classifies a handler's exception for `tailcar_fail`, which decides whether its job is retried, waits or dies.
+
+Errors of the database get special care, since a lock timeout or an outage is not the job's fault
+and should not use up its attempts. The code calls such an error an *obstacle*, and the failure that it causes `blocked`.
+"""
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Literal
+
+from .._enqueuing.events import UNSENDABLE
+from .._errors import Blocked, Busy, Conflict, GroupBusy, Later, PayloadError, Permanent, Retry, Unrunnable, causes, sqlstate
+from .._frames import last_frames
+from .._libpq import libpq
+from .._masking import mask
+from .deadline import CutOff, Stopped
+
+# These SQLSTATE classes are transient. 08 is a connection error, and 53 a lack of memory, disk or connections on the server.
+TRANSIENT_CLASSES = ("08", "53")
+# These SQLSTATE classes mean a wrong configuration, so they are not transient even if a pooler reports them. 3D is an unknown
+# database, and 42 includes missing permissions.
+MISCONFIGURATION_CLASSES = ("3D", "42")
+# A serialization failure, a deadlock, and a lock that was not available in time.
+CONTENTION_CODES = {"40001", "40P01", "55P03"}
+# These SQLSTATEs are transient, although other codes of their classes are not.
+TRANSIENT_CODES = CONTENTION_CODES | {
+    "25006",  # read only: after a failover we are still on the old writer
+    "57P01",  # the server shuts down
+    "57P02",  # the server crashed
+    "57P03",  # the server is not up yet
+    "57P05",  # idle for too long
+    "28000",  # the login is refused, as while credentials are being rotated
+    "28P01",  # the password is wrong, as while it is being rotated
+    "58030",  # the server's disk fails
+}
+# A handler may itself publish an event or enqueue a job. If the outbox's SQL function refuses that as a duplicate (23505) or as
+# invalid (22023), a retry cannot help. This maps the function's name and the SQLSTATE to the reason with which the handler's job
+# dies.
+REFUSALS = {
+    r"\btailcar_publish\(": {"23505": "BAD_EVENT", "22023": "BAD_EVENT"},
+    r"\btailcar_(enqueue|try_enqueue|write_)": {"23505": "JOB_CONFLICT", "22023": "BAD_PAYLOAD"},
+}
+# The most characters of an error that are stored with a job.
+TEXT_MAX = 2000
+# This attribute is set on an error that an ORM raised because it lost its connection to the outbox's database, or could not open
+# one.
+OUTBOX_LOST = "_tailcar_outbox_lost"
+# This attribute is set on the error of a Django task that has not asked for retries. Its job dies with the reason `TASK_FAILED`.
+NOT_RETRIED, TASK_FAILED = "_tailcar_not_retried", "TASK_FAILED"
+
+
+@dataclass(frozen=True)
+class Failure:
+    """How an attempt has failed, in the form of the arguments of the SQL function `tailcar_fail`."""
+
+    kind: Literal["transient", "permanent", "later", "busy", "group_busy", "blocked", "unrunnable"]
+    text: str
+    wait: timedelta | None = None
+    reason: str | None = None
+
+    @classmethod
+    def of(cls, error: BaseException, is_outbox_lost: Callable[[], bool]) -> "Failure":
+        """Classifies `error`.
+
+        The failure is transient unless `error`, or an error that it was raised from, calls for another kind. If several of them do,
+        the outermost error decides.
+        """
+        text = explain(error)
+        is_final = any(hasattr(cause, NOT_RETRIED) for cause in causes(error))
+        for cause in causes(error):
+            match cause:
+                case Permanent():
+                    return cls("permanent", text, reason=_storable(str(cause.reason)))
+                case Retry():
+                    return cls("transient", text, cause.after)
+                case Unrunnable():
+                    return cls("unrunnable", text, reason="BAD_PAYLOAD")
+                case Later():
+                    return cls("later", text, cause.after)
+                case Busy():
+                    return cls("busy", text, cause.after)
+                case GroupBusy():
+                    return cls("group_busy", text, cause.after)
+                case PayloadError():
+                    return cls("permanent", text, reason="BAD_PAYLOAD")
+                case Conflict():
+                    return cls("permanent", text, reason="JOB_CONFLICT")
+                case CutOff() if not cause.is_own_fault:
+                    return cls("blocked", text, reason="DEADLINE")
+                case Stopped(is_own_fault=True) if is_final:
+                    break
+                case Stopped():
+                    return cls("transient", text) if cause.is_own_fault else cls("blocked", text, reason="SHUTDOWN")
+                case Blocked():
+                    return cls("blocked", text)
+                case _ if reason := _refusal(cause):
+                    return cls("permanent", text, reason=reason)
+        if is_final:
+            return cls("permanent", text, reason=TASK_FAILED)
+        # A lost connection costs the job no attempt only if it was a connection to the outbox's database. Any other database is
+        # just another service that the handler calls, and its outage is an ordinary transient failure.
+        if is_obstacle(error) and (_spares_connection(error) or has_lost_outbox(error) or is_outbox_lost()):
+            return cls("blocked", text, reason="LOCK" if sqlstate(error) in CONTENTION_CODES else "CONNECTION")
+        return cls("transient", text)
+
+    def with_frames(self, error: BaseException) -> str:
+        """Returns the error's text for storing, followed by its traceback. A job that only has to wait gets no traceback."""
+        frames = _storable(last_frames(error)) if self.kind in ("transient", "permanent") or self.reason == "SHUTDOWN" else ""
+        return self.text[: TEXT_MAX - len(frames)] + frames
+
+
+def is_obstacle(error: BaseException) -> bool:
+    """Whether `error` is a transient error of a database, such as a lock timeout, a deadlock or a lost connection.
+
+    Such an error says nothing about whether the job itself can succeed.
+    """
+    if code := sqlstate(error):
+        is_turned_away = any(map(_is_from_pooler, causes(error))) and not code.startswith(MISCONFIGURATION_CLASSES)
+        return code in TRANSIENT_CODES or code.startswith(TRANSIENT_CLASSES) or is_turned_away
+    return any(isinstance(cause, libpq().OperationalError | libpq().InterfaceError) for cause in causes(error))
+
+
+def has_lost_outbox(error: BaseException) -> bool:
+    return any(hasattr(cause, OUTBOX_LOST) for cause in causes(error))
+
+
+def explain(error: BaseException) -> str:
+    """Returns the messages of `error` and of its causes as one text that PostgreSQL can store, with quoted values masked."""
+    text = ""
+    for cause in causes(error):
+        try:
+            message = str(cause)
+        except Exception:
+            message = ""
+        is_ours = type(cause).__module__.startswith("tailcar.")
+        # Skip a message that the text has already, since an ORM's error quotes the driver's error that caused it.
+        if not message or message not in text:
+            text += ": " + (message if is_ours and message else f"{type(cause).__name__}: {message}".removesuffix(": "))
+    return _storable(mask(text.removeprefix(": ")))
+
+
+def _refusal(error: BaseException) -> str | None:
+    """Returns the reason for which the job must die, if `error` says that an event or job from its handler was refused."""
+    if hasattr(error, UNSENDABLE):
+        return "BAD_EVENT"
+    raised_in = _diagnostic(error, "context", "context").partition("\n")[0]
+    return next((reasons.get(sqlstate(error) or "") for name, reasons in REFUSALS.items() if re.search(name, raised_in)), None)
+
+
+def _is_from_pooler(error: BaseException) -> bool:
+    """Whether a connection pooler, and not PostgreSQL, has sent this fatal error.
+
+    Poolers agree on neither messages nor codes. But only PostgreSQL itself names the source file in which an error was raised.
+    """
+    return _diagnostic(error, "severity", "severity") == "FATAL" and not _diagnostic(error, "source_file", "server_source_filename")
+
+
+def _spares_connection(error: BaseException) -> bool:
+    """Whether the server reported the error with the severity ERROR, which fails the statement but keeps the connection."""
+    return any(_diagnostic(cause, "severity_nonlocalized", "severity_en") == "ERROR" for cause in causes(error))
+
+
+def _diagnostic(error: BaseException, in_psycopg: str, in_asyncpg: str) -> str:
+    """Returns one field of the server's error message, which psycopg and asyncpg name differently, or else an empty string."""
+    value = getattr(error.diag, in_psycopg, None) if hasattr(error, "diag") else getattr(error, in_asyncpg, None)
+    return value if isinstance(value, str) else ""
+
+
+def _storable(text: str) -> str:
+    """Shortens `text`, and removes what PostgreSQL would refuse.
+
+    Otherwise the failure could not be stored, and the job would stay claimed.
+    """
+    return text[:TEXT_MAX].replace("\0", "").encode(errors="backslashreplace").decode()[:TEXT_MAX]

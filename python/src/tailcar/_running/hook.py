@@ -1,0 +1,48 @@
+"""Runs the user's hook (`Pipeline.around`) around an attempt. Once it is entered, the hook cannot affect the job."""
+
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import Any
+
+from .. import _log
+from .._handler import Job
+from .attempt import Attempt
+from .claim import Claim
+
+Hook = Callable[[Job[dict[str, Any]]], AbstractContextManager[object]]
+
+
+@dataclass
+class AttemptResult:
+    error: BaseException | None = None
+    """The exception with which the attempt has failed. `around` passes it to the `__exit__` of the user's hook."""
+
+
+@contextmanager
+def around(hook: Hook | None, claim: Claim, attempt: Attempt, result: AttemptResult) -> Iterator[None]:
+    """Runs the block inside `hook`, the context manager that the user has registered with `Pipeline.around`.
+
+    If the attempt fails, the caller stores the exception in `result`, so that the hook sees it on exit.
+
+    The caller must record the job's outcome within the block. A hook that hangs or crashes at its exit then cannot change that
+    outcome.
+    """
+    entered = ExitStack()
+    try:
+        if hook:
+            entered.enter_context(hook(claim.untyped_job()))
+    except BaseException as error:
+        # The hook may be what confines the job to its tenant, so the handler must not run without it.
+        attempt.refuse(error)
+    try:
+        yield
+    finally:
+        attempt.has_started = False
+        try:
+            with entered:
+                if result.error is not None:
+                    raise result.error
+        except BaseException as error:
+            if error is not result.error:
+                _log.hook_failed(claim, error)

@@ -1,0 +1,150 @@
+"""Runs the handler of a claimed job.
+
+`Runner` is the base class of `Consumer`, for Lambda and `tailcar run`, and of `Attempts`, for `tailcar worker`.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, closing, contextmanager
+from datetime import timedelta
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
+
+from .. import _log
+from .._connections.database import Database
+from .._connections.driver import Connection
+from .._errors import PayloadError, Unrunnable
+from .._handler import Handler, Isolation, Job
+from .._pipeline import Pipeline
+from . import attempt as _attempt
+from .claim import Claim
+from .hook import AttemptResult, around
+from .lifespan import Lifespan, new_context
+from .loop import Awaiter, Loop
+from .stop import StopSignal, signalled_by
+from .transaction import completing
+
+R = TypeVar("R", bound="Runner")
+More = ParamSpec("More")
+T = TypeVar("T")
+
+
+def in_new_context(run: Callable[Concatenate[R, More], T]) -> Callable[Concatenate[R, More], T]:
+    """Decorates the method with which a host runs one attempt, so that the context variables which it sets reach no other."""
+
+    @wraps(run)
+    def isolated(runner: R, /, *arguments: More.args, **options: More.kwargs) -> T:
+        return new_context(runner.lifespan.variables).run(run, runner, *arguments, **options)
+
+    return isolated
+
+
+class Clock(Protocol):
+    """The time limits of an attempt, which Lambda and `tailcar worker` each enforce in their own way."""
+
+    def idle_max(self, timeout: timedelta | None) -> timedelta:
+        """Returns how long the job's transaction may be idle before PostgreSQL ends it."""
+
+    def enforced(self, timeout: timedelta | None) -> AbstractContextManager[None]:
+        """Raises `Stopped` within its block when the handler has to end."""
+
+
+class Runner:
+    expects_other_releases = False
+    """Whether a job whose payload cannot be read waits for another release. In a test or a local run it dies immediately."""
+    _in_test = False
+
+    def __init__(
+        self,
+        pipeline: Pipeline[Any],
+        parameters: Callable[[], Mapping[str, str]],
+        *,
+        checks_client: bool = False,
+        loop: Loop | None = None,
+    ) -> None:
+        lends = any(handler.has_transaction for handler in pipeline._handlers.values())
+        self.database = Database(pipeline._driver, parameters, lends=lends, checks_client=checks_client)
+        self._pipeline = pipeline
+        self.loop = loop or Loop()
+        self.loop.creators.own_packages |= {handler.package() for handler in pipeline._handlers.values()}
+        self.lifespan = Lifespan(pipeline._lifespan, self.loop)
+        _log.enable()
+        # Add the listeners now, or the threads of the first jobs would race to do so.
+        _attempt.watch_libraries()
+        if lends:
+            pipeline._driver._check_packages()
+        pipeline._driver._start(self.database.set_up)
+
+    def close(self) -> None:
+        with closing(self.database), closing(self.loop):
+            self.lifespan.exit()
+
+    def _check_start(self, handler: Handler, claim: Claim) -> None:
+        """Raises `LifespanFailed` or `LoginRefused` if this process must not start the job. Call it in the job's thread."""
+        self.lifespan.require()
+        if not handler.has_transaction:
+            self.database.login_guard.check(always=claim.max_attempts == 1 and self._pipeline._driver._needs_login())
+
+    @contextmanager
+    def _around(self, handler: Handler, claim: Claim, stop: StopSignal, *, in_thread: bool = False) -> Iterator[AttemptResult]:
+        """Surrounds an attempt with its log context, its stop signal and the user's hook.
+
+        The job's database sessions are closed only after the hook has exited, since the hook may use them too.
+        """
+        database = self.database
+        sessions = database.around_job_in_thread() if in_thread else database.around_job(has_transaction=handler.has_transaction)
+        result = AttemptResult()
+        with (
+            _log.about(claim),
+            sessions,
+            _attempt.running(is_alone=not self.loop.is_lent, in_test=self._in_test) as attempt,
+            self._pipeline._driver._around_job(),
+            signalled_by(stop),
+            around(self._pipeline._hook, claim, attempt, result),
+        ):
+            yield result
+
+    def _run(self, handler: Handler, claim: Claim, clock: Clock, loop: Awaiter) -> None:
+        """Runs the handler.
+
+        If the handler has a transaction, the job is marked as done in that transaction. Otherwise the caller must mark it as done
+        afterwards.
+        """
+        job, attempt = self._read(handler, claim), _attempt.begin()
+        if handler.has_transaction:
+            connection = self.database.connection_to_lend()
+            isolation = connection.prepare(handler)
+            self._before_transaction(connection, claim, isolation)
+            with completing(connection, isolation, claim, clock.idle_max(handler.timeout)):
+                with clock.enforced(handler.timeout), self.lifespan.excusing():
+                    connection.lend(handler, job, self.loop)
+                self._before_completion()
+        else:
+            logins = self.database.login_guard.guarding(is_only_attempt=claim.max_attempts == 1)
+            try:
+                with logins, clock.enforced(handler.timeout), self.lifespan.excusing():
+                    self._pipeline._driver._run_external(handler, job, loop)
+            except BaseException as error:
+                if not attempt.has_returned:
+                    raise
+                _log.failed_after_return(claim, error)
+            self._before_completion()
+
+    def _read(self, handler: Handler, claim: Claim) -> Job[Any]:
+        if not self.expects_other_releases:
+            return claim.job(handler.job_type)
+        try:
+            job = claim.job(handler.job_type)
+            handler.check_payload(job)
+        except PayloadError as error:
+            raise Unrunnable(str(error)) from None
+        return job
+
+    def _before_transaction(self, connection: Connection, claim: Claim, isolation: Isolation | None) -> None:
+        """Lets a subclass update the job's row just before the handler's transaction begins.
+
+        A worker extends the job's lease here. At repeatable read or serializable, renewing the lease during the transaction would
+        make the job's completion, which updates the same row, fail with a serialization error.
+        """
+
+    def _before_completion(self) -> None:
+        """Called after the handler has returned and before its job is completed. The test fixture simulates its crash here."""

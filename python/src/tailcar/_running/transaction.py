@@ -1,0 +1,75 @@
+"""The transaction in which a handler's rows commit with the completion of its job.
+
+The script `OPEN` runs before the handler, and `FINISH` after it. Each is sent in one round trip, and so cannot have parameters.
+Together they keep a handler from committing its rows without the completion.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import timedelta
+from uuid import UUID
+
+from .._connections.driver import Connection
+from .._errors import Permanent, sqlstate
+from .._handler import Isolation
+from .._libpq import libpq
+from .claim import Claim
+
+# This script runs at the start of a job's transaction. The idle timeout is long enough for a handler to wait for another service,
+# but frees the transaction's locks if the process is frozen. The cursor `tailcar_guard` keeps the handler from committing: a commit
+# has to run the query of each open WITH HOLD cursor, and this query always fails. The savepoint lets `_has_ended` find out whether
+# this is still the same transaction.
+OPEN = """set local tailcar.claim = '{token}'; set local idle_in_transaction_session_timeout = {idle_ms};
+          select set_config('tailcar.role', current_setting('role'), true),
+                 set_config('tailcar.path', current_setting('search_path'), true);
+          declare tailcar_guard cursor with hold for select current_setting('a handler must not commit');
+          savepoint tailcar_handler"""
+# This script runs after the handler, and marks the job as done. Deferred triggers run first, while the handler's role and search
+# path still apply. The role and the search path that `OPEN` has saved are then restored for the whole session, in case the handler
+# has changed them without LOCAL.
+FINISH = """set constraints all immediate;
+            close tailcar_guard; close all;
+            select pg_catalog.set_config('role', pg_catalog.current_setting('tailcar.role'), false),
+                   pg_catalog.set_config('search_path', pg_catalog.current_setting('tailcar.path'), false);
+            select tailcar_outbox.tailcar_finish('{job_id}', '{token}')"""
+# Makes `tailcar_finish` keep waiting if another transaction has locked the job's row. Usually it soon gives up and the job is
+# retried, but a job with `max_attempts=1` cannot be retried and would die.
+ONLY_ATTEMPT = "set local tailcar.only_attempt = '{token}'; "
+SETTING_MAX = 2**31 - 1
+PROBE = "rollback to savepoint tailcar_handler"
+NO_TRANSACTION, NO_SAVEPOINT = "25P01", "3B001"
+ENDED = (
+    "its handler ended the transaction, by a commit or a rollback: "
+    "fix the handler, check which rows exist, then redrive or dismiss the job"
+)
+
+
+@contextmanager
+def completing(connection: Connection, isolation: Isolation | None, claim: Claim, idle_max: timedelta) -> Iterator[None]:
+    """Runs the block in a transaction that also completes the job of `claim`."""
+    # Parse both values to validate them, since they are formatted into SQL text.
+    job_id, token = bytes.fromhex(claim.job_id).hex(), UUID(claim.token)
+    idle_ms = min(max(int(idle_max.total_seconds() * 1000), 1000), SETTING_MAX)
+    with connection.transaction(isolation):
+        connection.execute(connection.local_settings + OPEN.format(token=token, idle_ms=idle_ms))
+        try:
+            yield
+            finish = ONLY_ATTEMPT + FINISH if claim.max_attempts == 1 else FINISH
+            connection.execute(finish.format(job_id=job_id, token=token))
+        except BaseException as error:
+            if _has_ended(connection):
+                raise Permanent("TRANSACTION_ENDED", ENDED) from error
+            raise
+
+
+def _has_ended(connection: Connection) -> bool:
+    """Whether the handler has committed or rolled back.
+
+    It tries to roll back to the savepoint that was set before the handler, which exists only in the job's own transaction. Unlike a
+    query, that also works after a failed statement.
+    """
+    try:
+        connection.execute(PROBE)
+    except libpq().Error as error:
+        return sqlstate(error) in (NO_TRANSACTION, NO_SAVEPOINT)
+    return False
