@@ -23,5 +23,5 @@ def elapse(server: dict[str, Any], interval: str) -> None:
 
 def rewind(server: dict[str, Any]) -> None:
     """Makes a restored outbox as old as it was in its dump, so that no job has expired since."""
-    [[age]] = sql.with_outbox(server, "select (max(created_at) - now())::text from job", DATABASE)
+    [[age]] = sql.with_outbox(server, "select (max(greatest(created_at, finished_at)) - now())::text from job", DATABASE)
     elapse(server, age)

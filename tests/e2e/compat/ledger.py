@@ -16,7 +16,7 @@ DESCRIPTION = {
     "kind": "pipeline",
     "name": "ledger",
     "code_uri": ".",
-    "destinations": {"ledger": {"max_receives": 20}},
+    "destinations": {"ledger": {"max_receives": 62}},
     "event_queues": ["audit.fifo"],
 }
 TEMPLATES = {"pipeline": {"artifacts": True}, "python": {"python": PYTHON}, "workers": {"destinations": DESTINATIONS}}

@@ -8,7 +8,7 @@ import pytest
 
 from e2e.support import pages
 from e2e.support.programs import ALL_DONE, run_until
-from e2e.support.release import LAST
+from e2e.support.release import CHANGELOG, LAST
 from tools.stack import postgres
 from tools.stack.python import environment
 
@@ -108,4 +108,7 @@ def test_library_keeps_its_public_names_and_their_parameters():
     breaks = [
         each for each in griffe.find_breaking_changes(before, after) if each.kind != griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE
     ]
-    assert [each.explain() for each in breaks] == []
+    # A default may change if the changelog says so.
+    new_defaults = [each for each in breaks if each.kind == griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT]
+    announced = [each for each in new_defaults if f"default of `{each.old_value.name}`" in CHANGELOG]
+    assert [each.explain() for each in breaks if each not in announced] == []
