@@ -108,4 +108,4 @@ def test_django_task_waits_if_its_arguments_do_not_fit_but_not_if_it_raises_the_
 
     assert state(outbox, unfit)[:2] == ("RETRY", 0)
     assert "missing a required argument: 'source'" in outbox.job(unfit).last_error
-    assert outbox.job(raising).dead_reason == "ATTEMPTS_EXHAUSTED"
+    assert outbox.job(raising).dead_reason == "TASK_FAILED"

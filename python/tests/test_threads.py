@@ -171,12 +171,12 @@ def test_free_threads_get_work_however_many_processes_are_stuck_and_one_that_rec
 def test_job_that_ignores_its_timeout_keeps_its_claim_and_its_place_until_its_neighbours_have_ended(
     site: Site, outbox: Outbox
 ) -> None:
-    neighbours = add_neighbours(site)
+    neighbours = [site.add("wait_at('gate')", CALLS, group="a"), site.add("await await_at('gate')", AWAITS, group="b")]
     site.start(THREADS, "--lease=2", module="pipeline.limit('work', in_order=True)")
     process = psutil.Process(site.noted("gate", 2)[0])
     hanging = [
         site.add("time.sleep(600)", TIMED_CALLS, group="acme"),
-        site.add("await asyncio.to_thread(time.sleep, 600)", TIMED_AWAITS),
+        site.add("await asyncio.to_thread(time.sleep, 600)", TIMED_AWAITS, group="bolt"),
     ]
     following = site.add("note('following')", CALLS, group="acme")
 
@@ -314,14 +314,14 @@ def test_worn_out_process_finishes_its_jobs_beside_its_successor(site: Site, lim
 
 
 def test_concurrency_and_limits_count_jobs_and_not_processes(site: Site, outbox: Outbox) -> None:
-    for group in ("acme", "acme", "acme", None, None, None):
+    for group in ("acme", "acme", "acme", "a", "b", "c"):
         site.add("wait_at('gate')", CALLS, group=group)
 
     site.start(THREADS, "--concurrency=work=5", module="pipeline.limit('work', concurrency=2)")
 
     site.noted("gate", 5)
-    late = site.add("", CALLS)
-    waiting = "select array(select job_id from tailcar_outbox.job where status = 'PENDING' and group_name is null)"
+    late = site.add("", CALLS, group="late")
+    waiting = "select array(select job_id from tailcar_outbox.job where status = 'PENDING' and group_name <> 'acme')"
     assert outbox.value("select count(*) from tailcar_outbox.job where status = 'CLAIMED' and group_name = 'acme'") == 2
     assert outbox.value(waiting) == [late]
 
