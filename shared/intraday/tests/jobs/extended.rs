@@ -49,11 +49,14 @@ async fn two_bars_in_a_row_make_one_trigger_in_each_direction_until_the_open(db:
     trade(&pipeline, &[&evening[..], &morning].concat()).await;
 
     assert_eq!(triggers(&pipeline).await, ["Wed 16:30 AFTER_CLOSE 100 105", "Thu 08:50 BEFORE_OPEN 100 95"]);
+    // Both notices are sent at the same time.
+    let mut notices = sent(&pipeline).await;
+    notices.sort_by_key(Value::to_string);
     assert_eq!(
-        sent(&pipeline).await,
+        notices,
         [
-            "AAPL rose 5 % after the close, to 105 at 16:30 EDT.",
-            "AAPL fell 5 % before the open, to 95 at 08:50 EDT."
+            "AAPL fell 5 % before the open, to 95 at 08:50 EDT.",
+            "AAPL rose 5 % after the close, to 105 at 16:30 EDT."
         ]
     );
 }

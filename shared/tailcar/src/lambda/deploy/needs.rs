@@ -86,7 +86,8 @@ mod tests {
 
     #[test]
     fn each_difference_from_the_template_is_named_and_another_type_in_a_destination_is_none() {
-        let (mail, other) = (JobType::new("mail"), JobType::new("other").destination("mail"));
+        let [mail, other] =
+            ["mail", "other"].map(|name| JobType::new(name).destination("mail").max_attempts(8));
         let template = serde_json::to_string(&Needs::new(&[mail], &[], true)).unwrap();
 
         assert_eq!(Needs::new(&[mail, other], &[], true).compare(&template), Ok(()));
