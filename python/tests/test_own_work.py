@@ -124,6 +124,8 @@ KEEPS_ITS_WORD = [
     ("external", "Scoped.execute(sa.select(Row).with_for_update()).all()"),
     ("external", "Scoped.execute(sa.update(Row).where(Row.id < 0).values(job_id=''))"),
     ("external", "with suppress(KeyError), Sessions() as session: session.add(Row(job_id='discarded')); {}[0]"),
+    ("external", "with Sessions() as own: own.execute(sa.insert(Row).values(job_id='kept')); own.connection().commit()"),
+    ("external", "Scoped.execute(sa.insert(Row).values(job_id='kept')); Scoped.execute(sa.text('commit'))"),
     ("transaction", "with db: db.add(Row(job_id='kept')); db.commit(); db.execute(sa.select(Row).with_for_update()).all()"),
     ("transaction", "db.add(Row(job_id='discarded')); db.flush(); db.rollback(); db.close()"),
     ("transaction", "savepoint = db.begin_nested(); db.add(Row(job_id='discarded')); db.flush(); savepoint.rollback(); db.close()"),
@@ -133,7 +135,7 @@ KEEPS_ITS_WORD = [
 def test_job_that_would_lose_its_rows_is_dead_and_one_that_commits_reads_or_rolls_back_is_not(run, outbox):
     ends = run(*LOSES_ROWS, *KEEPS_ITS_WORD)
 
-    assert (ends, outbox.value(ROWS)) == (len(LOSES_ROWS) * ["UNCOMMITTED"] + len(KEEPS_ITS_WORD) * [OK], ["kept"])
+    assert (ends, outbox.value(ROWS)) == (len(LOSES_ROWS) * ["UNCOMMITTED"] + len(KEEPS_ITS_WORD) * [OK], 3 * ["kept"])
 
 
 def test_handler_that_swallows_its_timeout_has_not_succeeded(run, outbox):

@@ -77,10 +77,14 @@ class JobSessions:
                 raise unsaved.lost_rows("the handler returned without committing a session")
 
     def record_write(self, connection: Connection) -> None:
-        for session, _ in self._all():
-            if (transaction := session.get_transaction()) and connection in transaction._connections:
-                unsaved.record(session, connection, unsaved.ROWS)
-                self.changed.add(session)
+        for session in self._using(connection):
+            unsaved.record(session, connection, unsaved.ROWS)
+            self.changed.add(session)
+
+    def record_end(self, connection: Connection) -> None:
+        for session in self._using(connection):
+            if not _is_lent(session):
+                unsaved.forget(session)
 
     async def close_async(self) -> None:
         """Ends the async sessions. That of a task which is still running, as after a failed `gather`, ends with its task."""
@@ -95,6 +99,9 @@ class JobSessions:
         """Returns a copy, since the handler's other threads may add sessions meanwhile."""
         sessions = (reference() for reference in self._uses.keyrefs())
         return [(session, use) for session in sessions if session is not None and (use := self._uses.get(session))]
+
+    def _using(self, connection: Connection) -> list[Session]:
+        return [session for session, _ in self._all() if (root := session.get_transaction()) and connection in root._connections]
 
     def _registry(self, own: Any) -> ScopedRegistry[Any]:
         def create() -> Any:
@@ -178,7 +185,17 @@ def _release(session: Session, transaction: Any) -> None:
         sessions.changed.discard(session)
 
 
+@event.listens_for(Engine, "commit")
+def _record_end(connection: Connection) -> None:
+    if sessions := _current():
+        sessions.record_end(connection)
+
+
 @event.listens_for(Engine, "after_cursor_execute")
 def _record_write(connection: Connection, cursor: Any, statement: str, *_: object) -> None:
-    if (sessions := _current()) and _strays.is_write(statement) and cursor.rowcount != 0:
+    if not (sessions := _current()):
+        return
+    if statement.strip(" \n;").lower() in ("commit", "rollback"):
+        sessions.record_end(connection)
+    elif _strays.is_write(statement) and cursor.rowcount != 0:
         sessions.record_write(connection)

@@ -52,6 +52,12 @@ def record(session: Session, connection: Connection, what: str) -> None:
             event.listen(session, "after_commit", _release_savepoint)
 
 
+def forget(session: Session) -> None:
+    """Call it when the session's transaction has been ended behind its back, through its connection."""
+    if transaction := session.get_transaction():
+        _changes.pop(transaction, None)
+
+
 def has_changes(session: Session) -> bool:
     return session.is_active and bool(_written(session) or _has_pending(session))
 
