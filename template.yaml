@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: e92e57f9afd916cd
+      SchemaHash: cca992c176b5ce70
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -98,7 +98,7 @@ class JobRequest:
             return Enqueued(job_id, is_new=outcome == "CREATED")
         problem = {
             "CANCELLED": "was cancelled: call reschedule to restore it",
-            "TIME": "already exists for another time: call reschedule to move it",
+            "TIME": "already exists for another time: call reschedule if it is still waiting, or use another key",
         }.get(outcome, f"already exists with another {outcome.lower()}: add the value that differs to its key")
         raise Conflict(f"a {self._job_type} job with key {self._key!r} {problem}, or pass ignore_conflict=True to keep it as is")
 

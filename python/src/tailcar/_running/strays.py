@@ -20,7 +20,7 @@ WRITE = re.compile(
 OUTBOX_WRITE = re.compile(r"tailcar_outbox\.tailcar_(try_enqueue|enqueue|write|publish|cancel|reschedule)")
 REFUSED = (
     "the handler tried to write through {}, outside its job's transaction, so a retry would repeat the write: "
-    "write through the handler's `db`, or allow it in `with tailcar.outside_transaction():`"
+    "write through the job's own connection, or allow it in `with tailcar.outside_transaction():`"
 )
 
 

@@ -11,9 +11,10 @@ begin
     raise unique_violation using
         message = job || case difference
             when 'CANCELLED' then ' was cancelled: call tailcar_reschedule_job to restore it'
-            when 'TIME' then ' already exists for another time: call tailcar_reschedule_job to move it, or use another key'
+            when 'TIME' then ' already exists for another time: call tailcar_reschedule_job if it is still waiting, or use another key'
             else pg_catalog.format(' already exists with another %s: add the value that differs to its key', lower(difference))
         end,
-        hint = 'To keep the existing job without an error, call tailcar_try_enqueue_job, or use ignore_conflict in a library.';
+        hint = 'To keep the existing job without an error, use ignore_conflict in a library. '
+               'For a job without a group, tailcar_try_enqueue_job does the same.';
 end
 $function$;

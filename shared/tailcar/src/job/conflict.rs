@@ -43,7 +43,10 @@ impl fmt::Display for Conflict {
             Difference::Destination => ("already exists with another destination", NEW_KEY),
             Difference::Window => ("already exists with another window", NEW_KEY),
             Difference::Group => ("already exists with another group", NEW_KEY),
-            Difference::Time => ("already exists for another time", "call `reschedule` to move it"),
+            Difference::Time => (
+                "already exists for another time",
+                "call `reschedule` if it is still waiting, or use another key",
+            ),
             Difference::Cancelled => ("was cancelled", "call `reschedule` to restore it"),
         };
         write!(f, "job {} {problem}: {remedy}, or call `ignore_conflict` to leave it as it is", self.id)

@@ -85,7 +85,7 @@ impl Pipeline {
         if replaces.is_empty() && ordinary.len() > 1 {
             return Err(format!(
                 "would discard jobs of all its types, {ordinary:?}: name those that it may replace, with `.replaces(&[…])` in Rust or \
-                 `replaces=[…]` in Python"
+                 their `JobType`s in `replaces=[…]` in Python"
             ));
         }
         match replaces
