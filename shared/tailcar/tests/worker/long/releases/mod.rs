@@ -223,6 +223,7 @@ async fn copy_takes_a_cancelled_job_out_of_a_destination_only_once_nobody_declar
         let copied = act(json!({ "action": "copy", "preview": preview["action_id"], "why": "moved" })).await;
         let copy = copied["result"]["created"][0].as_str().unwrap();
         let went_to = text(&db, &format!("select destination from job where job_id = '{copy}'")).await;
+        execute(&db, &format!("select tailcar_reschedule_job('{copy}', now())")).await;
         assert_eq!(
             preview["notes"].to_string().contains("runs in its type's destination, exports"),
             went_to != destination,
