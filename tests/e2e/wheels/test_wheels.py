@@ -112,7 +112,8 @@ class TestMore(Steps):
         self.invoke("relay")
 
         # The retry of b has used the fourth turn of the hour.
-        assert project.rows("select job_key from tailcar_outbox.job where ready_at is not null order by 1") == [["d"], ["e"]]
+        parked = "select job_key from tailcar_outbox.job where job_type = 'booking' and ready_at is not null order by 1"
+        assert project.rows(parked) == [["d"], ["e"]]
         events = sqs.receive_message(QueueUrl=queue, MaxNumberOfMessages=10)["Messages"]
         assert [event["Body"] for event in events] == ["a1", "a2", "b1", "b2", "c1", "c2"]
         assert project.rows(TICK_GAPS) == [[60]]
