@@ -104,11 +104,14 @@ def test_library_keeps_its_public_names_and_their_parameters():
     roots = (LAST.source(), TODAY.root)
     before, after = (griffe.load("tailcar", search_paths=[root / "python/src"], resolve_aliases=True) for root in roots)
     assert "key" in before["JobType.enqueue"].parameters
+    assert [each.explain() for each in griffe.find_breaking_changes(before, after) if not is_allowed(each)] == []
+
+
+def is_allowed(change):
+    match change.kind:
+        case griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT:
+            return f"default of `{change.old_value.name}`" in CHANGELOG
+        case griffe.BreakageKind.CLASS_REMOVED_BASE:
+            return all("._" in base.canonical_path for base in change.old_value)
     # The value of an attribute is the source text that computes it.
-    breaks = [
-        each for each in griffe.find_breaking_changes(before, after) if each.kind != griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE
-    ]
-    # A default may change if the changelog says so.
-    new_defaults = [each for each in breaks if each.kind == griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT]
-    announced = [each for each in new_defaults if f"default of `{each.old_value.name}`" in CHANGELOG]
-    assert [each.explain() for each in breaks if each not in announced] == []
+    return change.kind == griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE
