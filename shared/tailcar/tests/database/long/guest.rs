@@ -126,11 +126,13 @@ async fn writer_with_grants_of_its_own_enqueues_after_an_upgrade_whatever_the_de
 #[tokio::test]
 async fn installations_on_one_server_cannot_reach_each_other_even_if_one_is_a_copy() {
     let server = Server::start().await;
+    execute(&server.superuser, "create database production").await;
     let production = on(&server.superuser, "production");
     migrate(&production).await.unwrap();
     create_logins(&production).await.unwrap();
     production.close().await;
     execute(&server.superuser, "create database staging template production").await;
+    execute(&server.superuser, r#"create database "Staging""#).await;
     for database in ["staging", "Staging"] {
         migrate(&on(&server.superuser, database)).await.unwrap();
         create_logins(&on(&server.superuser, database)).await.unwrap();
@@ -149,6 +151,7 @@ async fn installations_on_one_server_cannot_reach_each_other_even_if_one_is_a_co
 #[tokio::test]
 async fn renamed_database_shuts_out_the_roles_of_its_old_name_and_keeps_the_grants_of_users() {
     let server = Server::start().await;
+    execute(&server.superuser, "create database shop_new").await;
     let before = on(&server.superuser, "shop_new");
     migrate(&before).await.unwrap();
     let users = "create role alice login in role tailcar_shop_new_operator, tailcar_shop_new_writer;

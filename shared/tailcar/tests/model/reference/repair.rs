@@ -80,7 +80,12 @@ impl Reference {
         let is_undecided = |job: &Job| {
             job.status == JobStatus::Dead && job.dismissed.is_none() && job.reason.as_deref() != Some("STALE")
         };
-        let found = self.jobs.iter().filter(|(_, job)| is_undecided(job));
+        let is_unrepeatable = |slot: Slot, job: &Job| {
+            slot.max_attempts() == 1 && job.attempts > 0
+                || job.reason.as_deref() == Some("EXPIRED")
+                || slot.max_age().is_some_and(|hours| job.enqueued.plus(hours) <= self.now)
+        };
+        let found = self.jobs.iter().filter(|(slot, job)| is_undecided(job) && !is_unrepeatable(**slot, job));
         let slots: Vec<_> = found.map(|(slot, _)| *slot).collect();
         self.redrive(&slots, false)
     }
