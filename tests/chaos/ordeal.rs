@@ -76,7 +76,7 @@ async fn cut_off_workers(world: &World, journal: &Journal, seed: u64) -> Result<
     let calls: Vec<_> = (0..WORKERS).flat_map(|number| workers.calls(number)).collect();
     let called: Vec<_> = calls.iter().map(|(job_id, _)| job_id.as_str()).collect();
     let recorded =
-        sqlx::query_scalar("select count(*) from job where job_id = any($1) and status = 'SUCCEEDED'");
+        sqlx::query_scalar("select count(*) from jobs where job_id = any($1) and status = 'SUCCEEDED'");
     let recorded: i64 = recorded.bind(called).fetch_one(&world.db).await?;
     Ok(vec![
         ("ended_by_an_outage", restarts),
@@ -84,7 +84,7 @@ async fn cut_off_workers(world: &World, journal: &Journal, seed: u64) -> Result<
         // A payout dies unmade if the response to its claim is lost.
         (
             "dead_of_outages",
-            world.count("select count(dead_reason) from job where job_type <> 'payout'").await?,
+            world.count("select count(dead_reason) from jobs where job_type <> 'payout'").await?,
         ),
         ("not_applied_once_in_outages", workers.wrongly_credited().await?),
     ])
@@ -99,8 +99,8 @@ async fn kill_workers(world: &World, seed: u64) -> Result<Counts> {
     supervise(&workers, &mut processes, 0).await?;
     // Its error is replaced just after its death.
     sleep(SHORT_LEASE).await;
-    let victims = "select count(*) from job where job_type <> 'killer' and (status <> 'SUCCEEDED' or attempt_count > 3)";
-    let misjudged = "select count(*) from job where (job_type = 'killer') <> (last_error ~ '^it kills its process' is true)";
+    let victims = "select count(*) from jobs where job_type <> 'killer' and (status <> 'SUCCEEDED' or attempt_count > 3)";
+    let misjudged = "select count(*) from jobs where (job_type = 'killer') <> (last_error ~ '^it kills its process' is true)";
     Ok(vec![
         ("lost_three_attempts_to_a_neighbour", world.count(victims).await?),
         ("wrongly_blamed_or_spared", world.count(misjudged).await?),
@@ -116,7 +116,7 @@ pub async fn start(workers: &Workers<'_>) -> Result<Vec<Sandbox>> {
 /// Restarts each worker that ends, until at most `left` jobs are unfinished. Returns how often.
 pub async fn supervise(workers: &Workers<'_>, processes: &mut [Sandbox], left: i64) -> Result<i64> {
     let (began, mut restarts) = (Instant::now(), 0);
-    while workers.world.count("select count(*) from job where finished_at is null").await? > left {
+    while workers.world.count("select count(*) from jobs where finished_at is null").await? > left {
         if began.elapsed() > PATIENCE {
             return Err(workers.stuck().await?.into());
         }

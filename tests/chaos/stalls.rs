@@ -33,7 +33,7 @@ pub async fn run(world: &World, journal: &Journal, seed: u64) -> Result<Counts> 
     let (workers, mut random) = (Workers::new(world, LEASE), Rng::with_seed(seed));
     let (mut processes, mut restarts, mut most_stalled) = (start(&workers).await?, 0, 0);
     let mut stalls =
-        [Stall::Commits, Stall::Commits, Stall::Table("job"), Stall::Table("outbox_event"), Stall::Writer];
+        [Stall::Commits, Stall::Commits, Stall::Table("job"), Stall::Table("outbox"), Stall::Writer];
     random.shuffle(&mut stalls);
     for stall in stalls {
         workers.add((0..300).map(|_| any_job(&mut random))).await?;
@@ -43,7 +43,7 @@ pub async fn run(world: &World, journal: &Journal, seed: u64) -> Result<Counts> 
     }
     restarts += supervise(&workers, &mut processes, 0).await?;
     let calls: i64 = (0..WORKERS).flat_map(|number| workers.calls(number).into_values()).sum();
-    let harmed = "select count(*) from job where (status, attempt_count) <> ('SUCCEEDED', 1)";
+    let harmed = "select count(*) from jobs where (status, attempt_count) <> ('SUCCEEDED', 1)";
     Ok(vec![
         ("ended_by_a_stall", restarts),
         ("harmed_by_stalls", world.count(harmed).await?),
@@ -79,7 +79,7 @@ impl Stall {
                 return wait_for_standby(&world.db, "").await.and(stalled);
             }
             Self::Table(table) => format!("lock {table}"),
-            Self::Writer => "select tailcar_cancel_job(job_id) from job where finished_at is null and hashtext(job_id) > 0".to_owned(),
+            Self::Writer => "select tailcar_cancel_job(job_id) from jobs where finished_at is null and hashtext(job_id) > 0".to_owned(),
         };
         let holder = world.db.begin_with(AssertSqlSafe(format!("begin; {lock}"))).await?;
         let stalled = stalled.await;

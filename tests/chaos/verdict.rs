@@ -16,7 +16,7 @@ const DATASET: &str = "us8";
 const RECOVERY_MAX: Duration = Duration::from_mins(1);
 const REDRIVEN_MAX: usize = 1_000;
 /// Dead jobs that were not meant to fail.
-const VICTIMS: &str = "select job_id from job where status = 'DEAD' and dead_reason <> 'STALE' \
+const VICTIMS: &str = "select job_id from jobs where status = 'DEAD' and dead_reason <> 'STALE' \
                        and coalesce(payload ->> 'behave', 'succeed') not in ('fail', 'refuse', 'kill', 'panic') \
                        order by job_id";
 /// Shows that each way to finish was used.
@@ -47,7 +47,7 @@ pub async fn close(site: Site) -> (Value, Vec<String>) {
 
 async fn rest(site: &Site) -> Result<(Value, Vec<String>)> {
     recovered(site).await?;
-    let done_amid_faults = site.world.count("select count(*) from job where status = 'SUCCEEDED'").await?;
+    let done_amid_faults = site.world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?;
     // Includes the messages of functions that no longer run.
     site.time_passes(Duration::ZERO).await?;
     let mut functions = Functions::new(&site.world, site.consumers);
@@ -130,18 +130,14 @@ async fn lost(site: &Site) -> Result<i64> {
         Consumers::Product => audit::implied_jobs(db, DATASET).await?,
     };
     let absent = audit::absent(db, &promised).await?.len();
-    let unfinished = site.world.count("select count(*) from job where finished_at is null").await?;
+    let unfinished = site.world.count("select count(*) from jobs where finished_at is null").await?;
     Ok(i64::try_from(absent)? + unfinished)
 }
 
-/// Jobs without their event, events without their job, and rows without their object in the bucket.
+/// Jobs that are not in exactly one state table, states without their job, and rows without their object in the bucket.
 async fn partial(site: &Site) -> Result<i64> {
-    let halves = "select (select count(*) from job where not exists (select from outbox_event event \
-                            where event.job_id = job.job_id and event.redrive_generation = job.redrive_generation)) \
-                       + (select count(*) from outbox_event event where not exists (select from job \
-                            where job.job_id = event.job_id))";
     let absent_objects = site.world.absent_objects().await?.len();
-    Ok(site.world.count(halves).await? + i64::try_from(absent_objects)?)
+    Ok(site.world.count(invariants::NOT_IN_ONE_STATE).await? + i64::try_from(absent_objects)?)
 }
 
 /// Effects that exist more than once, and effects that do not follow from the committed data.
@@ -165,16 +161,16 @@ async fn figures(site: &Site) -> Result<Map<String, Value>> {
     let figures = json!({
         "site": site.name,
         "jobs": count("select count(*) from job").await?,
-        "succeeded": count("select count(*) from job where status = 'SUCCEEDED'").await?,
-        "dead": count("select count(*) from job where status = 'DEAD'").await?,
+        "succeeded": count("select count(*) from jobs where status = 'SUCCEEDED'").await?,
+        "dead": count("select count(*) from jobs where status = 'DEAD'").await?,
         "failure_jobs": count("select count(death) from job").await?,
         "in_groups": count("select count(group_name) from job").await?,
-        "events": count("select count(*) from outbox_event").await?,
-        "rounds": count("select coalesce(sum(send_round), 0)::bigint from outbox_event").await?,
-        "redrives": count("select coalesce(sum(redrive_generation), 0)::bigint from job").await?,
+        "events": count("select count(*) from integration_event").await?,
+        "requeues": count("select coalesce(sum(requeue_count), 0)::bigint from tailcar_job_detail").await?,
+        "redrives": count("select coalesce(sum(redrive_generation), 0)::bigint from tailcar_job_detail").await?,
         "artifacts": count("select count(*) from artifact where state = 'REFERENCED'").await?,
         "artifacts_reclaimed": count("select count(*) from artifact where state = 'RECLAIMED'").await?,
-        "attempts": count("select coalesce(sum(attempt_count), 0)::bigint from job").await?,
+        "attempts": count("select coalesce(sum(attempt_count), 0)::bigint from jobs").await?,
         "deliveries": counts.deliveries,
         "failed_batches": counts.failed_batches,
         "commits_lost": site.database.lost_responses(),

@@ -140,7 +140,7 @@ async fn produce(site: &Site, worker: &Worker, end: Instant) -> Result<()> {
 
 /// Whether there are more jobs than the workers can handle: a long run must not end with a long queue.
 async fn is_behind(site: &Site) -> bool {
-    let unfinished = site.world.count("select count(*) from job where finished_at is null").await;
+    let unfinished = site.world.count("select count(*) from jobs where finished_at is null").await;
     // If the database is unreachable, the producer notices that itself.
     unfinished.is_ok_and(|unfinished| unfinished > UNFINISHED_MAX)
 }

@@ -168,7 +168,7 @@ async fn restored(servers: &Servers) -> Result<Finding> {
     market.next_day()?;
     swept.answer("collector", &market.request()).await?;
     let written = count(swept.objects().await?.iter());
-    let forget = "truncate artifact, outbox_event cascade";
+    let forget = "truncate artifact, job, integration_event cascade";
     sqlx::query(forget).execute(&swept.world.db).await?;
 
     let found = swept.answer("sweeper", &json!({ "audit": {} })).await?;
@@ -230,13 +230,13 @@ async fn janitor_dies(servers: &Servers, passed: Passed) -> Result<Finding> {
         let environment = swept.environment().with_fault(&format!("{passage}:kill:1"));
         deaths += i64::from(swept.run("janitor", &environment, &json!({})).await?.was_killed());
         swept.answer("janitor", &json!({})).await?;
-        let finished = swept.world.count("select count(*) from job where finished_at is not null").await?;
+        let finished = swept.world.count("select count(*) from jobs where finished_at is not null").await?;
         finding.expect("jobs_left", finished, 0);
-        let sent = "select count(*) from outbox_event where job_id is null";
+        let sent = "select count(*) from integration_event";
         finding.expect("events_left", swept.world.count(sent).await?, 0);
     }
     finding.expect("deaths", deaths, i64::try_from(passages.len())?);
-    let unfinished = swept.world.count("select count(*) from job where finished_at is null").await?;
+    let unfinished = swept.world.count("select count(*) from jobs where finished_at is null").await?;
     finding.expect("unfinished_kept", unfinished, i64::try_from(passages.len())? + 1);
     passed.borrow_mut().extend(passages);
     swept.world.end().await?;
@@ -249,18 +249,16 @@ async fn retire(swept: &Swept<'_>, round: usize) -> Result<()> {
     let jobs = [0, 1, 2].map(|number| subject::job(&name, number, "succeed"));
     subject::commit(&swept.world.db, &jobs).await?;
     let done: Vec<String> = (0..2).map(|number| subject::job_id(&name, number).to_string()).collect();
-    sqlx::query("update outbox_event set status = 'PUBLISHED', published_at = now() where job_id = any($1)")
-        .bind(&done)
-        .execute(&swept.world.db)
-        .await?;
     sqlx::query(
-        "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() - interval '1 year' where job_id = any($1)",
+        "with ended as (delete from outbox where job_id = any($1) returning (tailcar_success_of(outbox, null)).*) \
+         insert into job_success table ended",
     )
     .bind(&done)
     .execute(&swept.world.db)
     .await?;
     let sent = "select tailcar_publish('mail', 'sent'); \
-                update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 year' where job_id is null";
+                update job_success set finished_at = now() - interval '1 year'; \
+                update integration_event set status = 'PUBLISHED', published_at = now() - interval '1 year'";
     sqlx::raw_sql(sent).execute(&swept.world.db).await?;
     Ok(())
 }

@@ -74,7 +74,7 @@ async fn bad_day(servers: &Servers, mails: u64) -> Result<Finding> {
     finding.expect("mails_sent_twice", i64::try_from(sent.len() - distinct)?, 0);
     finding.expect(
         "not_succeeded",
-        world.count("select count(*) from job where status <> 'SUCCEEDED'").await?,
+        world.count("select count(*) from jobs where status <> 'SUCCEEDED'").await?,
         0,
     );
     finding.expect("messages_left", i64::try_from(sqs.depth())?, 0);
@@ -140,7 +140,7 @@ impl<'a> Day<'a> {
             self.work().await?;
             waited += self
                 .world
-                .count("select count(*) from job where job_type = 'subject' and finished_at is null")
+                .count("select count(*) from jobs where job_type = 'subject' and finished_at is null")
                 .await?;
             self.time_passes(STEP).await?;
         }

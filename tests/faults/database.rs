@@ -36,7 +36,7 @@ async fn backend_killed(servers: &Servers) -> Result<Finding> {
     functions.consume().await?;
     finding.expect("failed_batches", i64::try_from(functions.counts().failed_batches)?, 0);
     outcomes(&world, &mut finding, 2, 0).await?;
-    finding.expect("attempts", world.count("select sum(attempt_count)::bigint from job").await?, 2);
+    finding.expect("attempts", world.count("select sum(attempt_count)::bigint from jobs").await?, 2);
     rest(functions, &world, &mut finding).await?;
     world.end().await?;
     Ok(finding)
@@ -81,12 +81,12 @@ async fn read_only(servers: &Servers) -> Result<Finding> {
     }
     finding.expect(
         "attempts_while_read_only",
-        world.count("select sum(attempt_count)::bigint from job").await?,
+        world.count("select sum(attempt_count)::bigint from jobs").await?,
         0,
     );
     rest(functions, &world, &mut finding).await?;
     outcomes(&world, &mut finding, 2, 0).await?;
-    finding.expect("attempts", world.count("select sum(attempt_count)::bigint from job").await?, 2);
+    finding.expect("attempts", world.count("select sum(attempt_count)::bigint from jobs").await?, 2);
     world.end().await?;
     Ok(finding)
 }
@@ -106,7 +106,7 @@ async fn database_away(servers: &Servers) -> Result<Finding> {
     }
     finding.expect(
         "attempts_while_away",
-        world.count("select sum(attempt_count)::bigint from job").await?,
+        world.count("select sum(attempt_count)::bigint from jobs").await?,
         0,
     );
     proxy.come_up();

@@ -64,7 +64,7 @@ async fn frozen_in_transaction(servers: &Servers) -> Result<Finding> {
     let (sandbox, answer) = frozen_consumer(&world, &mut functions, "finish::complete.after").await?;
 
     let started = Instant::now();
-    let free = "select count(*) from (select from job for update skip locked) as free";
+    let free = "select count(*) from (select from outbox for update skip locked) as free";
     while world.count(free).await? == 0 && started.elapsed() < HELD_MAX {
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
@@ -74,13 +74,13 @@ async fn frozen_in_transaction(servers: &Servers) -> Result<Finding> {
         finding.violate("the row stayed locked");
     }
     functions.settle().await?;
-    let before = world.count("select attempt_count::bigint from job").await?;
+    let before = world.count("select attempt_count::bigint from jobs").await?;
     sandbox.thaw();
     // Whatever it returns, it must not have changed anything.
     let _ = tokio::time::timeout(FUNCTION_TIMEOUT, answer).await;
     finding.expect(
         "attempts_after_thaw",
-        world.count("select attempt_count::bigint from job").await?,
+        world.count("select attempt_count::bigint from jobs").await?,
         before,
     );
     finding.expect("effects", world.count("select count(*) from subject_effect").await?, 1);
@@ -96,7 +96,7 @@ async fn one_killer(servers: &Servers) -> Result<Finding> {
     let mut finding = Finding::default();
     rest(Functions::new(&world, Consumers::Subject), &world, &mut finding).await?;
     outcomes(&world, &mut finding, 9, 1).await?;
-    let tried = world.count("select max(attempt_count)::bigint from job where status = 'SUCCEEDED'").await?;
+    let tried = world.count("select max(attempt_count)::bigint from jobs where status = 'SUCCEEDED'").await?;
     finding.note("attempts_of_good_jobs", tried);
     if tried > 2 {
         finding.violate("a good job lost more than one attempt to the killer");
@@ -114,7 +114,7 @@ async fn panic_and_hang(servers: &Servers) -> Result<Finding> {
     let mut finding = Finding::default();
     rest(Functions::new(&world, Consumers::Subject), &world, &mut finding).await?;
     outcomes(&world, &mut finding, 8, 2).await?;
-    let tried = world.count("select max(attempt_count)::bigint from job where status = 'SUCCEEDED'").await?;
+    let tried = world.count("select max(attempt_count)::bigint from jobs where status = 'SUCCEEDED'").await?;
     finding.note("attempts_of_mates", tried);
     if tried > 2 {
         finding.violate("a batch mate was tried more than twice");
@@ -144,8 +144,7 @@ async fn return_survives(servers: &Servers) -> Result<Finding> {
     let _ = tokio::time::timeout(FUNCTION_TIMEOUT, answer).await;
 
     // Either still to be sent, or sent by the thawed relay itself, but never marked without a message.
-    let waiting =
-        world.count("select count(*) from outbox_event where status = 'NEW' and send_round = 1").await?;
+    let waiting = world.count("select count(*) from outbox where sent_at is null and send_round = 1").await?;
     let sent = i64::try_from(world.queue(DESTINATION).depth().await?)?;
     finding.expect("returns_that_survive", (waiting + sent).min(1), 1);
     rest(functions, &world, &mut finding).await?;
@@ -188,14 +187,14 @@ async fn correction_survives(servers: &Servers) -> Result<Finding> {
 async fn last_attempt(servers: &Servers) -> Result<Finding> {
     let world = sent(servers, &["succeed"]).await?;
     let mut finding = Finding::default();
-    sqlx::query("update job set attempt_count = max_attempts - 1, status = 'RETRY'")
+    sqlx::query("update outbox set attempt_count = max_attempts - 1, status = 'RETRY'")
         .execute(&world.db)
         .await?;
     let mut functions = Functions::new(&world, Consumers::Subject);
     let (frozen, answer) = frozen_consumer(&world, &mut functions, "finish::complete.before").await?;
     functions.mapping(DESTINATION).time_passes().await;
     functions.consume().await?;
-    finding.expect("claimed", world.count("select count(*) from job where status = 'CLAIMED'").await?, 1);
+    finding.expect("claimed", world.count("select count(*) from jobs where status = 'CLAIMED'").await?, 1);
     frozen.thaw();
     let _ = tokio::time::timeout(FUNCTION_TIMEOUT, answer).await;
     outcomes(&world, &mut finding, 1, 0).await?;
@@ -214,7 +213,7 @@ async fn requeues_are_bounded(servers: &Servers) -> Result<Finding> {
             functions.relay().await?;
         }
     }
-    let rounds = world.count("select max(requeue_count)::bigint from job").await?;
+    let rounds = world.count("select max(requeue_count)::bigint from tailcar_job_detail").await?;
     finding.note("rounds", rounds);
     if rounds == 0 || rounds > WAKE_UPS_A_DAY_MAX {
         finding.violate(format!("one job was requeued {rounds} times in a day"));

@@ -159,7 +159,7 @@ async fn odd_records(servers: &Servers) -> Result<Finding> {
     if !matches!(failed, Invoked::Failed(_)) {
         finding.violate(format!("the batch succeeded despite a record without an id: {failed:?}"));
     }
-    finding.expect("attempts", world.count("select attempt_count::bigint from job").await?, 0);
+    finding.expect("attempts", world.count("select attempt_count::bigint from jobs").await?, 0);
 
     let named = &all[..all.len() - 1];
     let event = json!({ "Records": named });
@@ -171,7 +171,11 @@ async fn odd_records(servers: &Servers) -> Result<Finding> {
     if ids(&answer["batchItemFailures"], "itemIdentifier") != kept {
         finding.violate(format!("kept other messages than the invalid ones: {answer}"));
     }
-    finding.expect("succeeded", world.count("select count(*) from job where status = 'SUCCEEDED'").await?, 1);
+    finding.expect(
+        "succeeded",
+        world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?,
+        1,
+    );
     world.end().await?;
     Ok(finding)
 }

@@ -37,7 +37,7 @@ async fn sent(servers: &Servers, behaviours: &[&str]) -> Result<World> {
 
 async fn rest(functions: Functions<'_>, world: &World, finding: &mut Finding, succeeded: i64) -> Result<()> {
     scene::rest(functions, world, finding).await?;
-    let done = world.count("select count(*) from job where status = 'SUCCEEDED'").await?;
+    let done = world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?;
     finding.expect("succeeded", done, succeeded);
     Ok(())
 }
@@ -59,7 +59,7 @@ async fn away_for_long(servers: &Servers) -> Result<Finding> {
     finding.expect("dead_letters", dead_letters, 3);
     finding.expect(
         "attempts_while_away",
-        world.count("select sum(attempt_count)::bigint from job").await?,
+        world.count("select sum(attempt_count)::bigint from jobs").await?,
         0,
     );
     proxy.come_up();
@@ -83,7 +83,7 @@ async fn no_connection(servers: &Servers) -> Result<Finding> {
     if !matches!(refused, Some(Invoked::Failed(_))) {
         finding.violate(format!("the batch did not fail as a whole: {refused:?}"));
     }
-    let tried = world.count("select sum(attempt_count)::bigint from job").await?;
+    let tried = world.count("select sum(attempt_count)::bigint from jobs").await?;
     finding.expect("attempts_while_refused", tried, 0);
 
     let unlimited = format!(r#"alter database "{database}" connection limit -1"#);
@@ -93,7 +93,7 @@ async fn no_connection(servers: &Servers) -> Result<Finding> {
     if again.is_some() {
         finding.violate(format!("the next invocation did not recover: {again:?}"));
     }
-    let attempts = world.count("select sum(attempt_count)::bigint from job").await?;
+    let attempts = world.count("select sum(attempt_count)::bigint from jobs").await?;
     finding.expect("attempts", attempts, 2);
     rest(functions, &world, &mut finding, 2).await?;
     drop(sandbox);
@@ -106,13 +106,13 @@ async fn waiting(servers: &Servers) -> Result<Finding> {
     let world = sent(servers, &["succeed", "succeed"]).await?;
     let mut finding = Finding::default();
     sqlx::query(
-        "update job set status = 'RETRY', attempt_count = 1, next_attempt_at = now() + interval '1 hour' \
+        "update outbox set status = 'RETRY', attempt_count = 1, next_attempt_at = now() + interval '1 hour' \
           where job_id = (select min(job_id) from job)",
     )
     .execute(&world.db)
     .await?;
     sqlx::query(
-        "update job set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(), \
+        "update outbox set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(), \
                         lease_until = now() + interval '1 hour' \
           where job_id = (select max(job_id) from job)",
     )
@@ -125,11 +125,7 @@ async fn waiting(servers: &Servers) -> Result<Finding> {
     }
     finding.expect("deliveries", i64::try_from(functions.counts().deliveries)?, 2);
     finding.expect("messages", i64::try_from(world.queue(DESTINATION).depth().await?)?, 1);
-    finding.expect(
-        "in_outbox",
-        world.count("select count(*) from outbox_event where status = 'NEW'").await?,
-        1,
-    );
+    finding.expect("in_outbox", world.count("select count(*) from outbox where sent_at is null").await?, 1);
     finding.expect("dead_letters", i64::try_from(world.dead_letters(DESTINATION).depth().await?)?, 0);
     functions.time_passes(Duration::from_hours(1)).await?;
     rest(functions, &world, &mut finding, 2).await?;
@@ -146,7 +142,7 @@ async fn redrive_meets_dead_letter(servers: &Servers) -> Result<Finding> {
     let body = copy.into_messages().remove(0).body.ok_or("no body")?;
     functions.mapping(DESTINATION).time_passes().await;
     functions.consume().await?;
-    finding.expect("dead", world.count("select count(*) from job where status = 'DEAD'").await?, 1);
+    finding.expect("dead", world.count("select count(*) from jobs where status = 'DEAD'").await?, 1);
     world.dead_letters(DESTINATION).send(&[body]).await?;
 
     // Frozen before its first statement, with the message received.
@@ -168,8 +164,8 @@ async fn redrive_meets_dead_letter(servers: &Servers) -> Result<Finding> {
     let answered = tokio::time::timeout(FUNCTION_TIMEOUT, answer).await??;
     mapping.settle(&batch, &answered.map_or_else(Invoked::Failed, Invoked::Answered)).await?;
 
-    finding.expect("pending", world.count("select count(*) from job where status = 'PENDING'").await?, 1);
-    let attempts = world.count("select attempt_count::bigint from job").await?;
+    finding.expect("pending", world.count("select count(*) from jobs where status = 'PENDING'").await?, 1);
+    let attempts = world.count("select attempt_count::bigint from jobs").await?;
     finding.expect("attempts_of_the_redriven_job", attempts, 0);
     finding.expect("old_copies_left", i64::try_from(world.dead_letters(DESTINATION).depth().await?)?, 0);
     rest(functions, &world, &mut finding, 1).await?;
@@ -191,7 +187,9 @@ async fn purged(servers: &Servers) -> Result<Finding> {
                         + (select count(*) from news_finding) + (select count(*) from collection_window)";
     let before = world.count(effects).await?;
     let done = world.count("select count(*) from job").await?;
-    sqlx::query("update job set finished_at = finished_at - interval '1 year'").execute(&world.db).await?;
+    let age = "update job_success set finished_at = finished_at - interval '1 year'; \
+               update job_death set finished_at = finished_at - interval '1 year'";
+    sqlx::raw_sql(age).execute(&world.db).await?;
     let purged = purge(&world).await?;
     finding.expect("purged", purged["jobs"].as_i64().unwrap_or(-1), done);
 

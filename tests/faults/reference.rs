@@ -50,7 +50,7 @@ async fn strike(world: &World, n: u32, role: &[&str], fault: Option<&str>) -> Re
 
 async fn jobs_events_sent(world: &World, finding: &mut Finding, expected: [i64; 3]) -> Result<()> {
     finding.expect("jobs", world.count("select count(*) from job").await?, expected[0]);
-    finding.expect("events", world.count("select count(*) from outbox_event").await?, expected[1]);
+    finding.expect("events", world.count("select count(*) from outbox").await?, expected[1]);
     finding.expect("sent", i64::try_from(world.queue(subject::DESTINATION).depth().await?)?, expected[2]);
     Ok(())
 }
@@ -63,7 +63,9 @@ async fn commit_then_send(servers: &Servers, n: u32) -> Result<Finding> {
     finding.expect("deaths", deaths, n);
     jobs_events_sent(&world, &mut finding, [n, 0, 0]).await?;
     let missing = world
-        .count("select count(*) from job where not exists (select from outbox_event e where e.job_id = job.job_id)")
+        .count(
+            "select count(*) from job where not exists (select from outbox where outbox.job_id = job.job_id)",
+        )
         .await?;
     finding.expect("missing_publish_intents", missing, n);
     world.end().await?;
@@ -119,9 +121,7 @@ async fn die_before_commit(servers: &Servers, n: u32) -> Result<Finding> {
 }
 
 async fn partial_commits(world: &World) -> Result<i64> {
-    let query = "select count(*) from job full join outbox_event using (job_id, redrive_generation) \
-                 where job.job_type is null or outbox_event.event_id is null";
-    world.count(query).await
+    world.count(invariants::NOT_IN_ONE_STATE).await
 }
 
 async fn die_after_commit(servers: &Servers, n: u32) -> Result<Finding> {
@@ -144,7 +144,7 @@ async fn die_after_commit(servers: &Servers, n: u32) -> Result<Finding> {
     if lane["empty_reads"].as_i64().is_none_or(|looks| looks < 1) {
         finding.violate("the relay did not look for more events");
     }
-    let published = world.count("select count(*) from outbox_event where status = 'PUBLISHED'").await?;
+    let published = world.count("select count(*) from outbox where sent_at is not null").await?;
     finding.expect("published", published, n);
     let sent = i64::try_from(world.queue(subject::DESTINATION).depth().await?)?;
     finding.expect("missing_messages", n - sent, 0);
@@ -160,14 +160,21 @@ async fn sent_jobs(servers: &Servers, n: u32) -> Result<(World, Vec<String>)> {
     let jobs: Vec<_> = (0..i64::from(n)).map(|number| subject::job("job", number, "succeed")).collect();
     subject::commit(&world.db, &jobs).await?;
     Functions::new(&world, Consumers::Subject).relay().await?;
-    let bodies =
-        sqlx::query_scalar("select body from outbox_event order by sequence").fetch_all(&world.db).await?;
+    let bodies = sqlx::query_scalar(
+        "select tailcar_message(1, job_type, job_id, redrive_generation) from outbox order by sequence",
+    )
+    .fetch_all(&world.db)
+    .await?;
     Ok((world, bodies))
 }
 
 async fn ran_and_had_effect(world: &World, finding: &mut Finding, n: u32) -> Result<()> {
     finding.expect("handler_runs", world.count("select count(*) from subject_run").await?, n);
-    finding.expect("succeeded", world.count("select count(*) from job where status = 'SUCCEEDED'").await?, n);
+    finding.expect(
+        "succeeded",
+        world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?,
+        n,
+    );
     let effects = world.count("select count(*) from subject_effect").await?;
     finding.expect("effects", effects, n);
     let distinct = world.count("select count(distinct job_id) from subject_effect").await?;

@@ -58,18 +58,22 @@ async fn two_holders(servers: &Servers) -> Result<Finding> {
     functions.relay().await?;
     let first = Frozen::new(&world, &mut functions).await?;
     // Ends only the lease: ending the session too would bypass the guards.
-    sqlx::query("update job set lease_until = now() - interval '1 second'").execute(&world.db).await?;
+    sqlx::query("update outbox set lease_until = now() - interval '1 second'").execute(&world.db).await?;
     functions.mapping(DESTINATION).time_passes().await;
     let second = Frozen::new(&world, &mut functions).await?;
 
     first.thaw(&mut functions).await?;
-    let claimed = "select count(*) from job where status = 'CLAIMED' and attempt_count = 2";
+    let claimed = "select count(*) from jobs where status = 'CLAIMED' and attempt_count = 2";
     finding.expect("claimed_by_the_second", world.count(claimed).await?, 1);
     finding.expect("effects_of_the_first", world.count("select count(*) from subject_effect").await?, 0);
     finding.expect("messages", i64::try_from(world.queue(DESTINATION).depth().await?)?, 1);
 
     second.thaw(&mut functions).await?;
-    finding.expect("succeeded", world.count("select count(*) from job where status = 'SUCCEEDED'").await?, 1);
+    finding.expect(
+        "succeeded",
+        world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?,
+        1,
+    );
     finding.expect("effects", world.count("select count(*) from subject_effect").await?, 1);
     functions.settle().await?;
     finding.violate_all(invariants::broken_with_subject(&world.db).await?);
@@ -89,7 +93,7 @@ async fn dies_before_send(servers: &Servers) -> Result<Finding> {
     if !ended.was_killed() {
         finding.violate(format!("it did not die: {ended:?}"));
     }
-    let published = world.count("select count(*) from outbox_event where status = 'PUBLISHED'").await?;
+    let published = world.count("select count(*) from outbox where sent_at is not null").await?;
     finding.expect("published", published, 0);
     world.time_passes(system_tests::functions::STEP).await?;
     let mut functions = Functions::new(&world, Consumers::Subject);

@@ -32,9 +32,9 @@ pub async fn rest(mut functions: Functions<'_>, world: &World, finding: &mut Fin
 pub async fn outcomes(world: &World, finding: &mut Finding, succeeded: i64, dead: i64) -> Result<()> {
     finding.expect(
         "succeeded",
-        world.count("select count(*) from job where status = 'SUCCEEDED'").await?,
+        world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?,
         succeeded,
     );
-    finding.expect("dead", world.count("select count(*) from job where status = 'DEAD'").await?, dead);
+    finding.expect("dead", world.count("select count(*) from jobs where status = 'DEAD'").await?, dead);
     Ok(())
 }

@@ -30,7 +30,7 @@ async fn long_group(servers: &Servers) -> Result<Finding> {
 
 async fn stranded_group(servers: &Servers) -> Result<Finding> {
     let (world, mut finding) = (with_group(servers, 3).await?, Finding::default());
-    let strand = "alter table job disable trigger job_lines_up; delete from tailcar_turn";
+    let strand = "alter table outbox disable trigger job_lines_up; delete from tailcar_turn";
     sqlx::raw_sql(strand).execute(&world.db).await?;
 
     let settled = Functions::new(&world, Consumers::Subject).settle().await;

@@ -49,8 +49,8 @@ async fn with_fault(servers: &Servers, fault: SqsFault, affected: Affected) -> R
     let mut finding = Finding::default();
     relay_with(&world, fault, &mut finding).await?;
 
-    let burnt = world.count("select count(*) from outbox_event where attempt_count > 0").await?;
-    let new = world.count("select count(*) from outbox_event where status = 'NEW'").await?;
+    let burnt = world.count("select count(*) from outbox where send_failures > 0").await?;
+    let new = world.count("select count(*) from outbox where sent_at is null").await?;
     let backs_off = world.count("select count(*) from lane where failure_count > 0").await?;
     if affected == Affected::Call {
         finding.expect("events_that_count_it", burnt, 0);
@@ -87,7 +87,7 @@ async fn rest(world: &World, finding: &mut Finding) -> Result<()> {
     let mut functions = Functions::new(world, Consumers::Subject);
     functions.time_passes(STEP).await?;
     functions.settle().await?;
-    let succeeded = world.count("select count(*) from job where status = 'SUCCEEDED'").await?;
+    let succeeded = world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?;
     finding.expect("succeeded", succeeded, JOBS);
     finding.violate_all(invariants::broken_with_subject(&world.db).await?);
     Ok(())

@@ -36,23 +36,26 @@ async fn world_of(servers: &Servers, receives_max: u32, behaviours: &[&str]) -> 
 async fn refused(servers: &Servers) -> Result<Finding> {
     let world = world_of(servers, RECEIVES_MAX, &["succeed", "succeed", "succeed"]).await?;
     let mut finding = Finding::default();
-    sqlx::query(
-        "update outbox_event set body = '' where sequence = (select min(sequence) from outbox_event)",
-    )
+    // SQS refuses this character, and a message contains its job's type.
+    sqlx::query(r"update outbox set job_type = job_type || U&'\FFFF' where sequence = (select min(sequence) from outbox)")
     .execute(&world.db)
     .await?;
     let mut functions = Functions::new(&world, Consumers::Subject);
     functions.relay().await?;
     finding.expect(
         "events_dead",
-        world.count("select count(*) from outbox_event where status = 'DEAD'").await?,
+        world.count("select count(*) from jobs where message_status = 'DEAD'").await?,
         1,
     );
-    let dead = "select count(*) from job where status = 'DEAD' and dead_reason = 'UNSENDABLE'";
+    let dead = "select count(*) from jobs where status = 'DEAD' and dead_reason = 'UNSENDABLE'";
     finding.expect("jobs_unsendable", world.count(dead).await?, 1);
     functions.consume().await?;
-    finding.expect("succeeded", world.count("select count(*) from job where status = 'SUCCEEDED'").await?, 2);
-    let waiting = "select count(*) from job where finished_at is null";
+    finding.expect(
+        "succeeded",
+        world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?,
+        2,
+    );
+    let waiting = "select count(*) from jobs where finished_at is null";
     finding.expect("waiting", world.count(waiting).await?, 0);
     rest(functions, &world, &mut finding).await?;
     world.end().await?;
@@ -72,22 +75,22 @@ async fn throttled(servers: &Servers) -> Result<Finding> {
         functions.mapping(DESTINATION).time_passes().await;
     }
     for claimed in [
-        "update job set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(), \
+        "update outbox set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(), \
                         lease_until = now() + interval '1 hour'",
-        "update job set status = 'RETRY', claimed_by = null, lease_until = null, \
+        "update outbox set status = 'RETRY', claimed_by = null, lease_until = null, \
                         next_attempt_at = now() + interval '1 minute'",
     ] {
         sqlx::query(claimed).execute(&world.db).await?;
         functions.consume().await?;
         functions.mapping(DESTINATION).time_passes().await;
     }
-    sqlx::query("update job set attempt_count = 0, next_attempt_at = now()").execute(&world.db).await?;
+    sqlx::query("update outbox set attempt_count = 0, next_attempt_at = now()").execute(&world.db).await?;
     for _ in 0..ATTEMPTS_MAX {
         functions.consume().await?;
         finding.expect("dead_letters", i64::try_from(world.dead_letters(DESTINATION).depth().await?)?, 0);
         functions.time_passes(STEP).await?;
     }
-    let spent = "select count(*) from job where status = 'DEAD' and dead_reason = 'ATTEMPTS_EXHAUSTED'";
+    let spent = "select count(*) from jobs where status = 'DEAD' and dead_reason = 'ATTEMPTS_EXHAUSTED'";
     finding.expect("died_of_its_attempts", world.count(spent).await?, 1);
     finding.note("deliveries", i64::try_from(functions.counts().deliveries)?);
     rest(functions, &world, &mut finding).await?;
@@ -114,7 +117,11 @@ async fn unreadable(servers: &Servers) -> Result<Finding> {
         functions.consume().await?;
         functions.mapping(DESTINATION).time_passes().await;
     }
-    finding.expect("succeeded", world.count("select count(*) from job where status = 'SUCCEEDED'").await?, 1);
+    finding.expect(
+        "succeeded",
+        world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?,
+        1,
+    );
     finding.expect("in_the_queue", i64::try_from(world.queue(DESTINATION).depth().await?)?, 0);
     for _ in 0..3 {
         functions.handle_dead_letters().await?;
@@ -135,7 +142,7 @@ async fn old_message(servers: &Servers) -> Result<Finding> {
     let mut functions = Functions::new(&world, Consumers::Subject);
     functions.relay().await?;
     functions.consume().await?;
-    let old: String = sqlx::query_scalar("select body from outbox_event").fetch_one(&world.db).await?;
+    let old = tailcar::job::Message::new("subject", subject::job_id("job", 0), 0).to_body();
     sqlx::query("update job set payload = jsonb_set(payload, '{behave}', '\"succeed\"')")
         .execute(&world.db)
         .await?;
@@ -148,9 +155,13 @@ async fn old_message(servers: &Servers) -> Result<Finding> {
     functions.consume().await?;
     finding.expect("runs_for_the_old_one", world.count("select count(*) from subject_run").await? - 1, 0);
     finding.expect("old_messages_left", i64::try_from(world.queue(DESTINATION).depth().await?)?, 0);
-    finding.expect("pending", world.count("select count(*) from job where status = 'PENDING'").await?, 1);
+    finding.expect("pending", world.count("select count(*) from jobs where status = 'PENDING'").await?, 1);
     rest(functions, &world, &mut finding).await?;
-    finding.expect("succeeded", world.count("select count(*) from job where status = 'SUCCEEDED'").await?, 1);
+    finding.expect(
+        "succeeded",
+        world.count("select count(*) from jobs where status = 'SUCCEEDED'").await?,
+        1,
+    );
     world.end().await?;
     Ok(finding)
 }

@@ -33,7 +33,8 @@ async fn each_writer_wakes(servers: &Servers) -> Result<Finding> {
     let mut finding = Finding::default();
     let job = subject::job("old", 0, "succeed");
     subject::commit(&world.db, std::slice::from_ref(&job)).await?;
-    let versions = "select (select sum(xmin::text::bigint) from job)::bigint + count(*) from outbox_event";
+    let versions =
+        "select (select sum(xmin::text::bigint) from outbox)::bigint + count(*) from integration_event";
     let before = world.count(versions).await?;
 
     // The job of `publish` exists, so only its event can wake.
@@ -53,9 +54,7 @@ async fn each_writer_wakes(servers: &Servers) -> Result<Finding> {
     for (function, event) in
         [("reconciler", json!({})), ("dead-letter", json!({ "Records": [record] })), ("operator", cancel)]
     {
-        sqlx::query("update outbox_event set status = 'PUBLISHED', published_at = now()")
-            .execute(&world.db)
-            .await?;
+        sqlx::query("update outbox set send_at = null, sent_at = now()").execute(&world.db).await?;
         world.time_passes(STEP).await?;
         let invoked =
             world.start(function, &environment(function)).await?.invoke(event, FUNCTION_TIMEOUT).await;
@@ -81,7 +80,7 @@ async fn failure_is_only_logged(servers: &Servers) -> Result<Finding> {
         world.run_subject(&["publish", name, "others"], &environment).await?;
     }
     let mut finding = Finding::default();
-    finding.expect("events", world.count("select count(*) from outbox_event").await?, 8);
+    finding.expect("messages", world.count("select count(*) from tailcar_messages").await?, 8);
     let warnings = std::fs::read_to_string(world.log("subject"))?.matches(WAKE_URL).count();
     finding.expect("warnings", i64::try_from(warnings)?, 4);
     world.end().await?;

@@ -26,7 +26,7 @@ const OWN_POINTS: [&str; 8] = [
     "sqs::receive_message",
     "sqs::delete_message_batch",
 ];
-const OBSTRUCTED_POINTS: [&str; 2] = ["recorder::", "reorder::"];
+const OBSTRUCTED_POINTS: [&str; 1] = ["recorder::"];
 const SENDING_POINTS: [&str; 4] =
     ["lease::", "outbox::", "sqs::get_queue_attributes", "sqs::send_message_batch"];
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -75,15 +75,20 @@ impl Source {
     }
 }
 
-/// The lock lasts until the job's event has been put off more than once.
+/// The lock lasts until the other credits have overtaken the locked one.
 async fn obstruct(workers: &Workers<'_>) -> Result<()> {
     workers.add((0..20).map(|_| Credit {}.into()).chain([Hanger {}.into()])).await?;
     let mut writer = workers.world.db.begin().await?;
-    let lock = "select job_id from job where status = 'PENDING' and job_type = 'credit' limit 1 for update";
+    let lock =
+        "select job_id from outbox where status = 'PENDING' and job_type = 'credit' limit 1 for update";
     let job_id: String = sqlx::query_scalar(lock).fetch_one(&mut *writer).await?;
     tokio::spawn(async move {
-        let is_waiting =
-            || sqlx::query_scalar("select send_round < 3 from outbox_event where job_id = $1").bind(&job_id);
+        let is_waiting = || {
+            sqlx::query_scalar(
+                "select exists (select from outbox where job_type = 'credit' and job_id <> $1)",
+            )
+            .bind(&job_id)
+        };
         while is_waiting().fetch_one(&mut *writer).await.unwrap_or(false) {
             sleep(Duration::from_millis(100)).await;
         }

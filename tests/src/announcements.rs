@@ -17,15 +17,14 @@ const KEYS: i64 = 3;
 /// Publishes `count` events. Each body has its ordering key and a number that rises with each event.
 pub async fn publish(world: &World, count: i64) -> Result<()> {
     let publish = "select tailcar_publish($1, concat(n % $3, ' ', n), ordering_key => (n % $3)::text)
-                     from (select count(*) from outbox_event where destination = $1) as earlier,
+                     from (select count(*) from integration_event where destination = $1) as earlier,
                           generate_series(count + 1, count + $2) as n";
     sqlx::query(publish).bind(QUEUE).bind(count).bind(KEYS).execute(&world.db).await?;
     Ok(())
 }
 
 pub async fn until_sent(world: &World, patience: Duration) -> Result<()> {
-    let unsent =
-        "select count(*) from outbox_event where event_type = 'tailcar-event' and status <> 'PUBLISHED'";
+    let unsent = "select count(*) from integration_event where status <> 'PUBLISHED'";
     let deadline = Instant::now() + patience;
     while !matches!(world.count(unsent).await, Ok(0)) {
         if Instant::now() > deadline {
@@ -51,8 +50,7 @@ pub async fn verdict(world: &World) -> Result<[(&'static str, i64); 3]> {
             queue.delete(message.receipt_handle().unwrap_or_default()).await?;
         }
     }
-    let published =
-        world.count("select count(*) from outbox_event where event_type = 'tailcar-event'").await?;
+    let published = world.count("select count(*) from integration_event").await?;
     Ok([
         ("events_lost", published - i64::try_from(seen.len())?),
         ("events_overtaken", overtaken),

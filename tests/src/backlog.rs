@@ -24,7 +24,8 @@ impl Backlog {
     pub async fn of(world: &World) -> Result<Self> {
         let (jobs, finished_jobs, attempts, events) = sqlx::query_as(
             "select count(*) - count(finished_at), count(finished_at), coalesce(sum(attempt_count), 0), \
-                    (select count(*) from outbox_event where status = 'NEW') from job",
+                    (select count(*) from integration_event where status = 'NEW') + count(*) filter (where message_status = 'NEW') \
+               from jobs",
         )
         .fetch_one(&world.db)
         .await?;
@@ -42,18 +43,17 @@ impl Backlog {
         progress(self) > progress(other)
     }
 
-    /// The counts, and a line for each unfinished job with its turn and its event.
+    /// The counts, and a line for each unfinished job with its turn and its message.
     pub async fn describe(self, world: &World) -> Result<String> {
         let lines: Vec<String> = sqlx::query_scalar(
-            "select concat_ws(', ', e'\\n  ' || job.job_type || ' ' || left(job.job_id, 12) || ': ' || job.status, \
-                        'attempt ' || job.attempt_count || ' of ' || max_attempts, \
-                        case when ready_at is null then 'due in ' || (job.next_attempt_at - now()) else 'parked' end, \
+            "select concat_ws(', ', e'\\n  ' || job.job_type || ' ' || left(job.job_id, 12) || ': ' || status, \
+                        'attempt ' || attempt_count || ' of ' || max_attempts, \
+                        case when is_parked then 'parked' else 'due in ' || (next_attempt_at - now()) end, \
                         'lease ends in ' || (lease_until - now()), \
-                        'group ' || quote_literal(job.group_name) || ', turn ' || coalesce(turn.state, 'missing'), \
-                        'event ' || coalesce(event.status, 'missing'), 'last error: ' || job.last_error) \
-               from job left join tailcar_turn as turn using (job_id) \
-                        left join outbox_event as event using (job_id, redrive_generation) \
-              where finished_at is null order by job.group_name, place, job.job_id limit $1",
+                        'group ' || quote_literal(turn_group) || ', turn ' || coalesce(turn.state, 'missing'), \
+                        'message ' || coalesce(message_status, 'missing'), 'last error: ' || last_error) \
+               from tailcar_job_detail as job left join tailcar_turn as turn using (job_id) \
+              where finished_at is null order by turn_group, place, job.job_id limit $1",
         )
         .bind(DESCRIBED_MAX)
         .fetch_all(&world.db)

@@ -45,7 +45,7 @@ pub async fn wrong(db: &PgPool, configuration: &str) -> Result<Vec<String>> {
 
 /// Whether each numbered event is in the outbox once, and exactly the live triggers are announced.
 async fn is_all_published(db: &PgPool) -> Result<bool> {
-    let query = "select coalesce(sum(event_count), 0) = (select count(*) from outbox_event where event_type = 'tailcar-event') \
+    let query = "select coalesce(sum(event_count), 0) = (select count(*) from integration_event) \
                     and coalesce(bool_and(announced = (withdrawn_at is null)), true) from price_trigger";
     Ok(sqlx::query_scalar(query).fetch_one(db).await?)
 }

@@ -9,35 +9,26 @@ use crate::world::World;
 /// A property, and a query that counts its violations.
 type Invariant = (&'static str, &'static str);
 
+/// Counts the jobs that are not in exactly one state table, and the states that have no job.
+pub const NOT_IN_ONE_STATE: &str = "select count(*) from job \
+    full join (select job_id, count(*) as states \
+                 from (select job_id from outbox union all select job_id from job_success union all select job_id from job_death) as state \
+                group by job_id) as counted using (job_id) \
+   where job.job_id is null or states is distinct from 1";
+
 /// The protocol's invariants.
-const PROTOCOL: [Invariant; 7] = [
-    ("every committed job is terminal", "select count(*) from job where status not in ('SUCCEEDED', 'DEAD')"),
-    (
-        "no event without a job, except those for others",
-        "select count(*) from outbox_event e where event_type <> 'tailcar-event' \
-         and not exists (select from job where job.job_id = e.job_id)",
-    ),
-    (
-        "no job without an event of its generation, unless it was cancelled before that was sent",
-        "select count(*) from job where not exists (select from outbox_event e where e.job_id = job.job_id \
-         and e.redrive_generation = job.redrive_generation) and dead_reason is distinct from 'CANCELLED'",
-    ),
+const PROTOCOL: [Invariant; 5] = [
+    ("every committed job is terminal", "select count(*) from jobs where finished_at is null"),
+    ("every job is in exactly one state table, and every state has its job", NOT_IN_ONE_STATE),
     (
         "no job that has ended holds a turn",
         "select count(*) from tailcar_turn where state not in ('dead', 'left')",
     ),
-    ("no event waits", "select count(*) from outbox_event where status = 'NEW'"),
-    (
-        "the sums agree",
-        "select abs((select count(*) from job) - (select count(*) from job where status in ('SUCCEEDED', 'DEAD'))) \
-              + abs((select coalesce(sum(redrive_generation + 1), 0) from job where job_type <> 'tailcar-event') \
-                    - (select count(*) from job where dead_reason = 'CANCELLED' and job_id not in (select job_id from outbox_event)) \
-                    - (select count(*) from outbox_event where event_type <> 'tailcar-event'))",
-    ),
+    ("no event waits", "select count(*) from integration_event where status = 'NEW'"),
     (
         "every artifact that a row names has its own",
-        "select count(*) from job left join artifact on key = artifact_key where artifact_key is not null \
-         and state is distinct from 'REFERENCED'",
+        "select count(*) from job left join job_artifact as link using (job_id, artifact_key) \
+         left join artifact on key = link.artifact_key where job.artifact_key is not null and state is distinct from 'REFERENCED'",
     ),
 ];
 
@@ -53,24 +44,24 @@ const SUBJECT: [Invariant; 7] = [
     ("each death has exactly one failure job", UNMATCHED_DEATHS),
     (
         "a failure job has succeeded, unless its dead job was redriven",
-        "select count(*) from job as failure join job as dead on dead.job_id = failure.death ->> 'job_id' \
+        "select count(*) from tailcar_job_detail as failure join tailcar_job_detail as dead on dead.job_id = failure.death ->> 'job_id' \
          where failure.status <> 'SUCCEEDED' and dead.redrive_generation = (failure.death -> 'redrive_generation')::integer",
     ),
     ("no group ran more jobs than its limit", "select count(*) from subject_excess"),
     (
         "every job that succeeded had its effect exactly once, or none but a call outside",
-        "select count(*) from job where status = 'SUCCEEDED' \
+        "select count(*) from jobs as job where status = 'SUCCEEDED' \
          and case (select count(*) from subject_effect effect where effect.job_id = job.job_id) when 1 then false \
              when 0 then not exists (select from subject_call call where call.job_id = job.job_id) else true end",
     ),
     (
         "a job is dead only if it was meant to fail, or for what a fault or a person did to it",
-        "select count(*) from job where dead_reason not in ('ATTEMPTS_EXHAUSTED', 'CANCELLED', 'UNSENDABLE') \
+        "select count(*) from tailcar_job_detail where dead_reason not in ('ATTEMPTS_EXHAUSTED', 'CANCELLED', 'UNSENDABLE') \
          and payload ->> 'behave' not in ('panic', 'refuse', 'stale') and death is null",
     ),
     (
         "no job that failed had an effect",
-        "select count(*) from subject_effect effect join job using (job_id) where status <> 'SUCCEEDED'",
+        "select count(*) from subject_effect effect join jobs using (job_id) where status <> 'SUCCEEDED'",
     ),
     (
         "a follow-up is there exactly when its parent had its effect",

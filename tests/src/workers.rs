@@ -142,7 +142,7 @@ impl<'a> Workers<'a> {
     pub async fn until_left(&self, left: i64, patience: Duration) -> Result<()> {
         let (mut fewest, mut moved_at) = (i64::MAX, Instant::now());
         while moved_at.elapsed() < patience {
-            match self.world.count("select count(*) from job where status <> 'SUCCEEDED'").await {
+            match self.world.count("select count(*) from jobs where status <> 'SUCCEEDED'").await {
                 Ok(count) if count <= left => return Ok(()),
                 Ok(count) if count < fewest => (fewest, moved_at) = (count, Instant::now()),
                 _ => {}
@@ -153,7 +153,7 @@ impl<'a> Workers<'a> {
     }
 
     pub async fn stuck(&self) -> Result<String> {
-        let dead = self.world.count("select count(dead_reason) from job").await?;
+        let dead = self.world.count("select count(dead_reason) from jobs").await?;
         let stuck = Backlog::of(self.world).await?.describe(self.world).await?;
         Ok(format!("nothing moves any more: {dead} jobs are dead; {stuck}"))
     }

@@ -222,15 +222,14 @@ impl World {
     async fn move_times_back(&self, by: Duration) -> sqlx::Result<()> {
         sqlx::query(
             "with passed as (select make_interval(secs => $1) as time), \
-             jobs as (update job set next_attempt_at = coalesce(ready_at, next_attempt_at) - time, \
-                             lease_until = lease_until - time, \
-                             last_requeued_at = last_requeued_at - time \
-                        from passed where finished_at is null), \
-             events as (update outbox_event set next_attempt_at = next_attempt_at - time, published_at = published_at - time \
-                          from passed where status <> 'DEAD' and next_attempt_at <> tailcar_parked()), \
+             jobs as (update outbox set next_attempt_at = next_attempt_at - time, lease_until = lease_until - time, \
+                             last_requeued_at = last_requeued_at - time, hidden_until = hidden_until - time, \
+                             send_at = send_at - time, sent_at = sent_at - time from passed), \
+             events as (update integration_event set next_attempt_at = next_attempt_at - time, published_at = published_at - time \
+                          from passed where status <> 'DEAD'), \
              duty as (update tailcar_wake_up set lease_until = lease_until - time from passed) \
              update lane set lease_until = lease_until - time, retry_at = retry_at - time, \
-                             paused_until = paused_until - time from passed",
+                             paused_at = paused_at - time, paused_until = paused_until - time from passed",
         )
         .bind(by.as_secs_f64())
         .execute(&self.db)

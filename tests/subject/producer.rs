@@ -2,7 +2,7 @@
 
 use chrono::{TimeDelta, Utc};
 use sqlx::{PgConnection, PgPool};
-use system_tests::subject::{ATTEMPTS_MAX, DESTINATION, IS_LIMITED, JOB_TYPE, in_some_group, job, job_id};
+use system_tests::subject::{DESTINATION, IS_LIMITED, JOB_TYPE, in_some_group, job, job_id};
 use tailcar::fault::FaultPoint;
 use tailcar::job::Message;
 use tailcar::periodic::PeriodicJobs;
@@ -99,12 +99,10 @@ pub async fn send_inside(
 /// Only the job: the baselines have no outbox.
 async fn insert_job(tx: &mut PgConnection, name: &str) -> Result<(), Failed> {
     sqlx::query(
-        "insert into tailcar_outbox.job (job_id, job_type, destination, payload, max_attempts) \
-         values ($1, 'subject', $2, '{}', $3)",
+        "insert into tailcar_outbox.job (job_id, job_type, destination, payload) values ($1, 'subject', $2, '{}')",
     )
     .bind(job_id(name, 0).as_str())
     .bind(DESTINATION)
-    .bind(ATTEMPTS_MAX)
     .execute(tx)
     .await?;
     Ok(())

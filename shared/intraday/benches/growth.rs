@@ -183,41 +183,46 @@ async fn fill(db: &PgPool, sql: &str) {
 }
 
 const FILL: &str = "
-insert into tailcar_outbox.job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, dead_reason, last_error,
-                 next_attempt_at, enqueued_at, finished_at)
-select encode(sha256(n::text::bytea), 'hex'), lane, lane, status, 1, 8, '{}',
-       case when status = 'DEAD' then case when n % 2 = 0 then 'STALE' else 'DLQ' end end,
-       case when status = 'DEAD' then 'POST https://api.example.com/v3/orders/' || n || ': 503 Service Unavailable' end,
-       at, at, case when status <> 'PENDING' then at end
-  from (select n, (array['news', 'price', 'explain'])[1 + n % 3] as lane,
-               case when n <= 200000 then 'SUCCEEDED' when n <= 250000 then 'DEAD' else 'PENDING' end as status,
-               now() - case when n <= 200000 then interval '40 days' else interval '1 day' end
-                     + n * interval '20 ms' as at
-          from generate_series(1, 250000 + JOBS) as n) as made;
-insert into tailcar_outbox.job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, job_key, finished_at)
+create temporary view made as
+select encode(sha256(n::text::bytea), 'hex') as id, n, (array['news', 'price', 'explain'])[1 + n % 3] as lane, null as key,
+       case when n <= 200000 then 'SUCCEEDED' when n <= 250000 then 'DEAD' else 'PENDING' end as status,
+       now() - case when n <= 200000 then interval '40 days' else interval '1 day' end + n * interval '20 ms' as at
+  from generate_series(1, 250000 + JOBS) as n
+ union all
 select rpad(lpad(to_hex(n * (4294967295 / FINISHED)), 8, '0'), 64, 'f'), -- in order: fills each page of the index once
-       'news', 'news', 'SUCCEEDED', 1, 8, '{}', 'user:' || n, now() - (FINISHED - n) * interval '24 hours' / FINISHED
+       n, 'news', 'user:' || n, 'SUCCEEDED', now() - (FINISHED - n) * interval '24 hours' / FINISHED
   from generate_series(1, FINISHED) as n;
-insert into tailcar_outbox.outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, status,
-                          created_at, next_attempt_at, published_at)
-select job_type || ':' || job_id || ':0', job_id, job_type, destination, 0, repeat('x', 240), 'PUBLISHED',
-       enqueued_at, enqueued_at, enqueued_at
-  from tailcar_outbox.job;
+insert into tailcar_outbox.job (job_id, job_type, destination, payload, job_key, created_at) select id, lane, lane, '{}', key, at from made;
+insert into tailcar_outbox.job_success (job_id, job_type, destination, created_at, enqueued_at, sent_at, finished_at, attempt_count,
+                                        max_attempts, deferred_count, requeue_count, redrive_generation, workflow_generation)
+select id, lane, lane, at, at, at, at, 1, 8, 0, 0, 0, 0 from made where status = 'SUCCEEDED';
+insert into tailcar_outbox.job_death (job_id, job_type, destination, dead_reason, last_error, enqueued_at, sent_at, finished_at,
+                                      attempt_count, max_attempts, blocked_count, deferred_count, redrive_generation,
+                                      workflow_generation, send_round)
+select id, lane, lane, case when n % 2 = 0 then 'STALE' else 'DLQ' end,
+       'POST https://api.example.com/v3/orders/' || n || ': 503 Service Unavailable', at, at, at, 1, 8, 0, 0, 0, 0, 0
+  from made
+ where status = 'DEAD';
+insert into tailcar_outbox.outbox (job_id, job_type, destination, max_attempts, created_at, enqueued_at, next_attempt_at, sent_at)
+select id, lane, lane, 8, at, at, at, at from made where status = 'PENDING';
+drop view made;
 with scheduled as (
-    insert into tailcar_outbox.job (job_id, job_type, destination, max_attempts, payload, enqueued_at, next_attempt_at)
-    select encode(sha256(('scheduled' || n)::bytea), 'hex'), 'news', 'news', 8, '{}', now() + '1 day', now() + '1 day'
+    insert into tailcar_outbox.job (job_id, job_type, destination, payload)
+    select encode(sha256(('scheduled' || n)::bytea), 'hex'), 'news', 'news', '{}'
       from generate_series(1, least(JOBS, 1000000)) as n
      order by 1
-    returning job_id, enqueued_at
+    returning job_id, now() + '1 day' as due
 )
-insert into tailcar_outbox.outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, created_at, next_attempt_at)
-select 'news:' || job_id || ':0', job_id, 'news', 'news', 0, repeat('x', 240), enqueued_at, enqueued_at from scheduled;
+insert into tailcar_outbox.outbox (job_id, job_type, destination, max_attempts, enqueued_at, next_attempt_at, send_at)
+select job_id, 'news', 'news', 8, due, due, due from scheduled;
 with parked as (
-    insert into tailcar_outbox.job (job_id, job_type, destination, max_attempts, payload, group_name, ready_at, next_attempt_at)
-    select encode(sha256(('parked' || n)::bytea), 'hex'), 'sync', 'sync', 8, '{}', 'customer ' || greatest(n % 20000, 10000),
-           now(), tailcar_outbox.tailcar_parked()
+    insert into tailcar_outbox.job (job_id, job_type, destination, payload, group_name)
+    select encode(sha256(('parked' || n)::bytea), 'hex'), 'sync', 'sync', '{}', 'customer ' || greatest(n % 20000, 10000)
       from generate_series(1, least(JOBS, 200000)) as n
     returning job_id, group_name
+), unfinished as (
+    insert into tailcar_outbox.outbox (job_id, job_type, destination, max_attempts, turn_group, is_parked)
+    select job_id, 'sync', 'sync', 8, group_name, true from parked
 )
 insert into tailcar_outbox.tailcar_turn select job_id, 'sync', group_name, 'sync', row_number() over (), 'waiting', now() from parked;
 insert into tailcar_outbox.tailcar_limit (destination, concurrency, in_order, digest, held_until) values ('sync', 1, true, '', now());

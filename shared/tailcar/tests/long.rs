@@ -21,6 +21,7 @@ mod database {
     mod fixtures;
 
     mod long {
+        mod conversion;
         mod deploys;
         mod guest;
         mod index_builds;

@@ -294,7 +294,7 @@ impl Case {
     pub fn undone(self) -> Option<&'static str> {
         match self {
             Self::Cancel | Self::Canceller => {
-                Some("select count(*) from job where dead_reason is distinct from 'CANCELLED'")
+                Some("select count(*) from jobs where dead_reason is distinct from 'CANCELLED'")
             }
             Self::Delete => Some("select count(*) from job"),
             // Each round has one preview.
@@ -305,7 +305,7 @@ impl Case {
             Self::Scheduler | Self::SchedulerWaking => Some(
                 "select count(*) from tailcar_schedule, generate_series(0, 2) as back \
                   where date_trunc('minute', enqueued_until) - back * interval '1 min' \
-                        not in (select substr(job_key, 6)::timestamptz from job where status = 'SUCCEEDED')",
+                        not in (select substr(job_key, 6)::timestamptz from jobs where status = 'SUCCEEDED')",
             ),
             _ => None,
         }

@@ -86,7 +86,7 @@ impl<'a> Subjects<'a> {
             }
         }
         if let Some(queue) = &self.world.events {
-            let sent = "select count(*) from outbox_event where event_type = 'tailcar-event' and status = 'PUBLISHED'";
+            let sent = "select count(*) from integration_event where status = 'PUBLISHED'";
             let (sent, arrived) = (self.world.count(sent).await?, queue.depth().await?);
             if i64::try_from(arrived)? != sent {
                 broken.push(format!("{sent} events for others were sent, and {arrived} are in their queue"));

@@ -21,12 +21,12 @@ as $$
 begin
     insert into subject_excess
     select new.job_id
-      from tailcar_outbox.job
-     where finished_at is null and (destination, group_name, status) = (new.destination, new.group_name, 'CLAIMED')
+      from tailcar_outbox.outbox
+     where (destination, turn_group, status) = (new.destination, new.turn_group, 'CLAIMED')
        and exists (select from tailcar_outbox.tailcar_limit where destination = new.destination and concurrency is not null)
     having count(*) > 2;
     return null;
 end
 $$;
-create trigger subject_claimed after update of claimed_by on tailcar_outbox.job
-    for each row when (new.group_name <> '' and new.status = 'CLAIMED') execute function subject_count_group();
+create trigger subject_claimed after update of claimed_by on tailcar_outbox.outbox
+    for each row when (new.turn_group not in ('', '(no group)') and new.status = 'CLAIMED') execute function subject_count_group();

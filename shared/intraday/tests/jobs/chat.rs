@@ -144,8 +144,7 @@ async fn news_job_waits_for_a_misconfigured_model_until_that_is_corrected_or_rem
         wrong.publish("own", HEADLINE, at(20)).await;
         wrong.collect(0, &[("AAPL", "100")]).await;
         wrong.deliver_all("news").await;
-        let states =
-            "select jsonb_build_array(status, attempt_count) from tailcar_outbox.job where job_type = 'news'";
+        let states = "select jsonb_build_array(status, attempt_count) from tailcar_outbox.jobs where job_type = 'news'";
         assert_eq!(wrong.rows(states).await, [json!(["RETRY", 0])], "{reason}");
         assert!(get(&wrong, "/").await.1.contains(reason), "{reason}");
 
@@ -248,9 +247,9 @@ async fn throttled_call_is_repeated_when_the_server_allows_it_and_does_not_count
     }
 
     assert!(sent(&pipeline).await[1].to_string().contains(OWN), "the rules' cause is told meanwhile");
-    let wait = "select to_jsonb(round(extract(epoch from enqueued_at - now()) / 3600)::int) from tailcar_outbox.job where finished_at is null";
+    let wait = "select to_jsonb(round(extract(epoch from enqueued_at - now()) / 3600)::int) from tailcar_outbox.jobs where finished_at is null";
     assert_eq!(pipeline.rows(wait).await, [1]);
-    let pass = "update tailcar_outbox.job set enqueued_at = now(), next_attempt_at = now() where finished_at is null";
+    let pass = "update tailcar_outbox.outbox set enqueued_at = now(), next_attempt_at = now()";
     sqlx::query(pass).execute(&db).await.unwrap();
     pipeline.settle().await;
     assert_eq!(causes(&pipeline).await, [HEADLINE, "small"]);

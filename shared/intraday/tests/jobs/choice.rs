@@ -201,8 +201,8 @@ mod long {
 
     /// Reads a headline, lets a minute pass, and runs the jobs that are due within five more.
     async fn read_and_wait(pipeline: &Pipeline, title: &str, minute: i64) {
-        let soon = "update tailcar_outbox.job set enqueued_at = now(), next_attempt_at = now()
-                     where finished_at is null and enqueued_at < now() + interval '5 min'";
+        let soon = "update tailcar_outbox.outbox set enqueued_at = now(), next_attempt_at = now()
+                     where enqueued_at < now() + interval '5 min'";
         pipeline.publish(title, title, at(minute)).await;
         pipeline.deliver("news", &pipeline.waiting("news").await).await;
         pipeline.pass_time().await;
@@ -253,7 +253,7 @@ mod long {
         }
 
         let due =
-            sqlx::query_scalar("select min(enqueued_at) from tailcar_outbox.job where job_type = 'choose'");
+            sqlx::query_scalar("select min(enqueued_at) from tailcar_outbox.jobs where job_type = 'choose'");
         assert_eq!(due.fetch_one(&pipeline.db).await.ok(), Some(at(now) + span * 3 / 4));
     }
 
@@ -302,8 +302,8 @@ mod long {
         pipeline.collect(now, &[("AAPL", "102")]).await;
         // A period lasts for at least half an hour after its move.
         let wait = "select to_jsonb(least(round(extract(epoch from enqueued_at - now()) / 60), 30)::int)
-                      from tailcar_outbox.job where finished_at is null";
-        let pass = "update tailcar_outbox.job set enqueued_at = now(), next_attempt_at = now() where finished_at is null";
+                      from tailcar_outbox.jobs where finished_at is null";
+        let pass = "update tailcar_outbox.outbox set enqueued_at = now(), next_attempt_at = now()";
 
         for (number, minutes) in (0..).zip([0, 10, 20, 30]) {
             let title = format!("{SECTOR}, part {number}");

@@ -16,7 +16,7 @@ fn publishing(mut pipeline: Pipeline, queue: &str) -> Pipeline {
 
 async fn events(pipeline: &Pipeline) -> Vec<Value> {
     pipeline
-        .rows("select body::jsonb from tailcar_outbox.outbox_event where destination like 'moves%' order by sequence")
+        .rows("select body::jsonb from tailcar_outbox.integration_event where destination like 'moves%' order by sequence")
         .await
 }
 

@@ -69,10 +69,7 @@ async fn story_in_five_feeds_is_paid_once_however_often_it_comes(db: PgPool) {
     engine.consume(inbox::event(&batch), TimeLeft::lasting(Duration::from_mins(1))).await.unwrap();
     pipeline.pass_time().await;
     pipeline.deliver_all("news").await;
-    sqlx::query("update tailcar_outbox.job set status = 'PENDING', finished_at = null, attempt_count = 0")
-        .execute(&pipeline.db)
-        .await
-        .unwrap();
+    pipeline.forget_successes().await;
     pipeline.deliver_all("news").await;
 
     assert_eq!(pipeline.jobs("news").await, [("SUCCEEDED".to_owned(), 5)]);
@@ -129,7 +126,7 @@ async fn model_that_is_throttled_or_not_yet_enabled_pauses_the_jobs_and_uses_up_
     for _ in 0..12 {
         pipeline.deliver_all("news").await;
         assert_eq!(
-            pipeline.rows("select jsonb_build_array(status, attempt_count) from tailcar_outbox.job").await,
+            pipeline.rows("select jsonb_build_array(status, attempt_count) from tailcar_outbox.jobs").await,
             [json!(["RETRY", 0])]
         );
         pipeline.pass_time().await;

@@ -72,10 +72,7 @@ async fn revision_whose_job_came_again_after_its_row_was_purged_counts_once(db: 
     let pipeline = Pipeline::new(db);
     pipeline.publish("1", "Apple sues Intel", at(0)).await;
     pipeline.deliver_all("news").await;
-    sqlx::query("update tailcar_outbox.job set status = 'PENDING', finished_at = null, attempt_count = 0")
-        .execute(&pipeline.db)
-        .await
-        .unwrap();
+    pipeline.forget_successes().await;
 
     pipeline.deliver_all("news").await;
 

@@ -25,7 +25,7 @@ pub async fn found_after(pipeline: &mut Pipeline, minutes: i64) {
 pub async fn sent(pipeline: &Pipeline) -> Vec<Value> {
     let lines =
         "select to_jsonb(concat_ws(' ', payload #>> '{message, text}', payload #>> '{message, link}'))
-                   from tailcar_outbox.job where job_type = 'notify' and status = 'SUCCEEDED' order by finished_at";
+                   from tailcar_outbox.jobs where job_type = 'notify' and status = 'SUCCEEDED' order by finished_at";
     pipeline.rows(lines).await
 }
 
@@ -93,7 +93,7 @@ async fn notice_waits_for_the_previous_one_of_its_own_channel(db: PgPool) {
 
     let states =
         "select to_jsonb(concat_ws(' ', payload ->> 'channel', payload ->> 'number', status, attempt_count))
-                    from tailcar_outbox.job where job_type = 'notify' order by 1";
+                    from tailcar_outbox.jobs where job_type = 'notify' order by 1";
     assert_eq!(
         pipeline.rows(states).await,
         ["TERMINAL 1 SUCCEEDED 1", "TERMINAL 2 SUCCEEDED 1", "WEBHOOK 1 RETRY 1", "WEBHOOK 2 RETRY 0"]
@@ -155,7 +155,8 @@ async fn refused_notices_arrive_once_after_a_redrive_in_their_order_but_behind_l
     pipeline.collect(30, &[("AAPL", "100")]).await;
     run_jobs().await;
     assert!(pipeline.act_on_dead("redrive").await.contains("may arrive after later ones"));
-    let second = "select to_jsonb(body) from tailcar_outbox.outbox_event join tailcar_outbox.job using (job_id) where payload ->> 'number' = '2'";
+    let second = "select to_jsonb(tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation))
+                    from tailcar_outbox.tailcar_job_detail where payload ->> 'number' = '2'";
     let second: Vec<String> = serde_json::from_value(pipeline.rows(second).await.into()).unwrap();
     pipeline.deliver("explain", &second).await;
     pipeline.settle().await;

@@ -86,8 +86,7 @@ impl Pipeline {
     }
 
     pub async fn clear(&self) {
-        let truncate =
-            "truncate artifact, trading_session, mention_bucket, model_answer, outbox_event, job cascade";
+        let truncate = "truncate artifact, trading_session, mention_bucket, model_answer, integration_event, job cascade";
         sqlx::query(truncate).execute(&self.db).await.unwrap();
     }
 
@@ -217,7 +216,10 @@ impl Pipeline {
     /// The bodies of all messages ever sent to a destination, oldest first.
     pub async fn messages(&self, destination: &str) -> Vec<String> {
         sqlx::query_scalar(
-            "select body from tailcar_outbox.outbox_event where destination = $1 order by sequence",
+            "select tailcar_outbox.tailcar_message(1, job_type, job_id, generation)
+               from tailcar_outbox.tailcar_job_detail, generate_series(0, redrive_generation) as generation
+              where destination = $1
+              order by generation, created_at, enqueued_at",
         )
         .bind(destination)
         .fetch_all(&self.db)
@@ -260,14 +262,22 @@ impl Pipeline {
     /// The messages of the unfinished jobs of a destination, oldest first.
     pub async fn waiting(&self, destination: &str) -> Vec<String> {
         let waiting =
-            "select body from tailcar_outbox.outbox_event join tailcar_outbox.job using (job_id, destination)
-                        where destination = $1 and finished_at is null order by sequence";
+            "select tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation) from tailcar_outbox.outbox
+                        where destination = $1 order by sequence";
         sqlx::query_scalar(waiting).bind(destination).fetch_all(&self.db).await.unwrap()
+    }
+
+    /// Makes the jobs that have succeeded new again, as if they had been purged and enqueued once more.
+    pub async fn forget_successes(&self) {
+        let again = "with forgotten as (delete from tailcar_outbox.job_success returning *)
+                     insert into tailcar_outbox.outbox (job_id, job_type, destination, created_at, max_attempts, send_at)
+                     select job_id, job_type, destination, created_at, max_attempts, now() from forgotten";
+        sqlx::query(again).execute(&self.db).await.unwrap();
     }
 
     /// Runs jobs until none is left. None may fail for good.
     pub async fn settle(&self) {
-        let open = "select to_jsonb(job) from tailcar_outbox.job where finished_at is null or dead_reason <> 'STALE' limit 1";
+        let open = "select to_jsonb(job) from tailcar_outbox.jobs as job where finished_at is null or dead_reason <> 'STALE' limit 1";
         for _ in 0..20 {
             self.pass_time().await;
             for destination in DESTINATIONS {
@@ -288,7 +298,7 @@ impl Pipeline {
             () = doomed.deliver(destination, &messages) => {}
             () = pause.reached.notified() => {}
         }
-        sqlx::query("update tailcar_outbox.job set lease_until = now() where status = 'CLAIMED'")
+        sqlx::query("update tailcar_outbox.outbox set lease_until = now() where status = 'CLAIMED'")
             .execute(&self.db)
             .await
             .unwrap();
@@ -310,7 +320,7 @@ impl Pipeline {
 
     /// Makes every job in RETRY due now, and lets a minute pass since the news were read and the moves found.
     pub async fn pass_time(&self) {
-        let later = "update tailcar_outbox.job set next_attempt_at = now() where status = 'RETRY';
+        let later = "update tailcar_outbox.outbox set next_attempt_at = now() where status = 'RETRY';
                      update news_item set extracted_at = extracted_at - interval '1 min';
                      update price_trigger set created_at = now() - interval '1 min' where created_at > now() - interval '1 min'";
         sqlx::raw_sql(later).execute(&self.db).await.unwrap();
@@ -320,7 +330,7 @@ impl Pipeline {
     pub async fn jobs(&self, destination: &str) -> Vec<(String, i64)> {
         let rows = sqlx::query(
             "select coalesce(dead_reason, status) as state, count(*) as jobs
-               from tailcar_outbox.job where destination = $1 group by 1 order by 1",
+               from tailcar_outbox.jobs where destination = $1 group by 1 order by 1",
         )
         .bind(destination)
         .fetch_all(&self.db)

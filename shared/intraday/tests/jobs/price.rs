@@ -233,7 +233,7 @@ mod long {
 
         pipeline.deliver_all("price").await;
 
-        let waiting = "select jsonb_build_array(status, attempt_count, blocked_count) from tailcar_outbox.job where finished_at is null";
+        let waiting = "select jsonb_build_array(status, attempt_count, blocked_count) from tailcar_outbox.tailcar_job_detail where finished_at is null";
         assert_eq!(pipeline.rows(waiting).await, [json!(["RETRY", 0, 1])]);
         other.rollback().await.unwrap();
         pipeline.pass_time().await;
@@ -333,7 +333,7 @@ async fn job_whose_bars_are_corrected_while_it_reads_comes_back_without_an_attem
     });
 
     assert_eq!(
-        pipeline.rows("select to_jsonb(attempt_count) from tailcar_outbox.job where status = 'RETRY'").await,
+        pipeline.rows("select to_jsonb(attempt_count) from tailcar_outbox.jobs where status = 'RETRY'").await,
         [0]
     );
 }

@@ -7,9 +7,11 @@ use sqlx::PgPool;
 
 use super::{execute, read};
 
-const START: &str =
-    "status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(), lease_until = now() + '1 h'";
-const FINISH: &str = "status = 'SUCCEEDED', attempt_count = 1, finished_at = now()";
+const START: &str = "update outbox set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(), lease_until = now() + '1 h'
+                      where job_id = $1";
+const FINISH: &str =
+    "with ended as (delete from outbox where job_id = $1 returning (tailcar_success_of(outbox, null)).*)
+                      insert into job_success table ended";
 /// Makes the survey wait for an advisory lock, after its statement has taken a snapshot.
 const GATE: &str = "
     alter function tailcar_outbox.tailcar_survey rename to ungated_survey;
@@ -22,15 +24,15 @@ const GATE: &str = "
 async fn fall_behind(db: &PgPool) {
     let backlog = "insert into lane (destination, relayed_at) values ('mail', now());
                    select tailcar_enqueue_job('mail') from generate_series(0, 5);
-                   update job set enqueued_at = clock_timestamp() - interval '2 h';
-                   update outbox_event set status = 'PUBLISHED', published_at = now()";
+                   update outbox set enqueued_at = clock_timestamp() - interval '2 h';
+                   update outbox set send_at = null, sent_at = now()";
     execute(db, backlog).await;
     change_oldest(db, FINISH).await;
 }
 
 async fn change_oldest(db: &PgPool, change: &str) {
     let oldest = "select oldest_id from tailcar_outbox.ungated_survey('mail', 9000) where phase = 'ready'";
-    execute(db, &format!("update job set {change} where job_id = ({oldest})")).await;
+    execute(db, &change.replace("$1", &format!("({oldest})"))).await;
 }
 
 async fn problems(db: &PgPool) -> Vec<Value> {
@@ -67,11 +69,11 @@ async fn backlog_behind_many_snoozed_jobs_is_reported_although_its_stored_oldest
 ) {
     execute(&db, GATE).await;
     fall_behind(&db).await;
-    let snoozed = "insert into job (job_id, job_type, destination, payload, max_attempts, status, last_error, deferred_count,
-                                    last_ending, enqueued_at, next_attempt_at)
-                   select lpad(n::text, 64, '0'), 'reminder', 'mail', '{}', 5, 'RETRY', 'not yet', 1, 'snoozed',
-                          now() - interval '3 h', now() + '1 day'
-                     from generate_series(1, 2000) as n;
+    let snoozed = "select tailcar_enqueue_job('reminder', destination => 'mail') from generate_series(1, 2000);
+                   update outbox
+                      set status = 'RETRY', last_error = 'not yet', deferred_count = 1, last_ending = 'snoozed',
+                          enqueued_at = now() - interval '3 h', next_attempt_at = now() + '1 day', send_at = now() + '1 day'
+                    where job_type = 'reminder';
                    insert into tailcar_backlog (destination, measured_at, jobs, survey)
                    select 'mail', now(), sum(jobs), jsonb_agg(class) from tailcar_outbox.tailcar_survey('mail', 9000) as class";
     execute(&db, snoozed).await;

@@ -2,7 +2,7 @@
 
 use sqlx::PgPool;
 
-use super::{execute, read};
+use super::{SUCCEED, execute, read};
 
 /// Two workers with one slot each, which have just finished a job.
 const WORKERS: &str = r#"
@@ -12,9 +12,9 @@ const WORKERS: &str = r#"
       from unnest('{web-1, web-2}'::text[]) as host;
     update tailcar_worker set seen_at = now() + '1 hour';
     select tailcar_enqueue_job('mail');
-    update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()"#;
+    with ended as (delete from outbox returning (tailcar_success_of(outbox, null)).*) insert into job_success table ended"#;
 const LATE_JOB: &str =
-    "select tailcar_enqueue_job('mail'); update job set enqueued_at = now() - interval '20 min'";
+    "select tailcar_enqueue_job('mail'); update outbox set enqueued_at = now() - interval '20 min'";
 
 async fn advice(db: &PgPool) -> String {
     read(db, "/v1/pipeline").await["problems"][0]["advice"].as_str().unwrap().to_owned()
@@ -94,7 +94,7 @@ async fn ticks_that_pile_up_behind_a_limit_are_advised_to_keep_only_the_latest(d
         "select tailcar_enqueue_in_group('digest', 'mail', key => 'cron:' || n) from generate_series(1, 5) as n",
         "select tailcar_admit('mail')",
         "select tailcar_claim_new('mail', array(select job_id from job), '1 h')",
-        "update job set enqueued_at = now() - interval '20 min'",
+        "update outbox set enqueued_at = now() - interval '20 min'",
     ] {
         execute(&db, statement).await;
     }
@@ -114,7 +114,7 @@ async fn worker_is_named_only_while_it_has_nearly_all_failures_even_if_others_fi
              set local tailcar.ran_on = '{host} (process 7)';
              select tailcar_fail(job_id, claimed_by, 'transient', 'no route', '1 h')
                from tailcar_claim_new('mail', array(select job_id from job), '1 h');
-             update job set status = 'SUCCEEDED', finished_at = now()"
+             {SUCCEED}"
         );
         execute(&db, &fail).await;
 

@@ -38,7 +38,7 @@ async fn job_in_any_state_stays_as_it_is_and_gets_a_copy_with_all_its_attempts(d
         };
         assert!(preview["notes"].to_string().contains(warning), "{preview}");
         assert_eq!(row(&db, &id).await, before);
-        assert_eq!(count(&db, &format!("outbox_event where job_id = '{copy}' and status = 'NEW'")).await, 1);
+        assert_eq!(count(&db, &format!("outbox where job_id = '{copy}' and send_at is not null")).await, 1);
         claimed(&db, &copy).await;
         let copy = row(&db, &copy).await;
         assert_eq!((&copy["attempt_count"], &copy["payload"]), (&json!(1), &before["payload"]));
@@ -49,8 +49,9 @@ async fn job_in_any_state_stays_as_it_is_and_gets_a_copy_with_all_its_attempts(d
 async fn copy_has_the_corrected_payload_and_a_new_key_and_keeps_the_rest(db: PgPool) {
     let id = keyed(&db, "order:4711", Some("acme")).await;
     let details = "insert into artifact (key, state, sha256, size_bytes, owner) values ('a', 'REFERENCED', repeat('0', 64), 9, 'x');
-                   update job set artifact_key = 'a', artifact_offset = 2, artifact_length = 7, max_attempts = 3,
-                                  max_age = '1 hour', destination = 'elsewhere', enqueued_at = now() + '1 day'";
+                   update job set artifact_key = 'a', artifact_offset = 2, artifact_length = 7, destination = 'elsewhere';
+                   insert into job_artifact select job_id, artifact_key from job;
+                   update outbox set max_attempts = 3, max_age = '1 hour', destination = 'elsewhere', enqueued_at = now() + '1 day'";
     execute(&db, details).await;
     execute(&db, &format!("select tailcar_cancel_job('{id}')")).await;
     let payload = r#"{"n": 1e400, "to": "eve@example.com"}"#;
@@ -62,8 +63,8 @@ async fn copy_has_the_corrected_payload_and_a_new_key_and_keeps_the_rest(db: PgP
 
     let kept = "(job_type, destination, group_name, max_attempts, max_age, artifact_key, artifact_offset, artifact_length)";
     let same = format!(
-        "job where job_id = '{copy}' and payload = '{payload}' and job_key = 'order:4711:copy-{}' and enqueued_at > now() + '23 h'
-               and job_id = tailcar_id_of_key(job_type, job_key) and {kept} = (select {} from job where job_id = '{id}')",
+        "tailcar_job_detail where job_id = '{copy}' and payload = '{payload}' and job_key = 'order:4711:copy-{}' and enqueued_at > now() + '23 h'
+               and job_id = tailcar_id_of_key(job_type, job_key) and {kept} = (select {} from tailcar_job_detail where job_id = '{id}')",
         preview["action_id"],
         kept.trim_matches(['(', ')']),
     );
@@ -114,7 +115,7 @@ async fn preview_makes_one_copy_however_often_it_is_confirmed(db: PgPool) {
 async fn job_that_somebody_has_locked_is_copied_without_waiting(db: PgPool) {
     let id = dead(&db, "away").await;
     let mut holder = db.begin().await.unwrap();
-    sqlx::query("select from job for update").execute(&mut *holder).await.unwrap();
+    sqlx::query("select from job, job_death for update").execute(&mut *holder).await.unwrap();
 
     copy(&db, &id).await;
 
@@ -165,7 +166,7 @@ async fn copy_in_an_ordered_group_comes_last_and_the_preview_says_what_holds_it(
 
     assert!(preview["notes"].to_string().contains("blocks its ordered group"), "{preview}");
     assert_eq!(admitted(&db).await, [""; 0]);
-    execute(&db, "update job set dismissed_at = now() where job_key = 'first'").await;
+    execute(&db, "update job_death set dismissed_at = now()").await;
     assert_eq!(admitted(&db).await, ["second"]);
     put_in_state(&db, &second, JobStatus::Succeeded).await;
     assert_eq!(admitted(&db).await, [format!("first:copy-{}", preview["action_id"])]);

@@ -124,7 +124,7 @@ async fn only_the_first_of_a_simultaneous_copy_and_redrive_takes_effect(db: PgPo
 #[testkit::test(OwnSchema)]
 async fn new_job_with_the_key_of_a_removed_original_has_no_copy(db: PgPool) {
     copy(&db, &keyed(&db, "payout:2", None).await).await;
-    execute(&db, "delete from outbox_event; delete from job").await;
+    execute(&db, "delete from job").await;
     let again = keyed(&db, "payout:2", None).await;
     put_in_state(&db, &again, JobStatus::Dead).await;
 
@@ -187,7 +187,11 @@ async fn filter_skips_a_used_only_attempt_and_an_outdated_job_unless_it_names_th
         "job_type = 'code', max_age = '1 day'",
     ] {
         let id = dead(&db, "away").await;
-        execute(&db, &format!("update job set {change} where job_id = '{id}'")).await;
+        let changes = format!(
+            "update job_death set {change} where job_id = '{id}';
+             update job set job_type = dead.job_type from job_death as dead where dead.job_id = job.job_id"
+        );
+        execute(&db, &changes).await;
         ids.push(id.to_string());
     }
     let preview = async |action, filter| report(&db, &json!({ "action": action, "filter": filter })).await;

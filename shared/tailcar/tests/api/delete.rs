@@ -46,7 +46,7 @@ async fn job_in_any_state_is_deleted_only_if_it_has_finished(db: PgPool) {
         ["dismissed_at = now()", "dead_reason = 'STALE'", "dead_reason = 'CANCELLED', dismissed_at = now()"]
     {
         let id = dead(&db, "away").await;
-        execute(&db, &format!("update job set {change} where job_id = '{id}'")).await;
+        execute(&db, &format!("update job_death set {change} where job_id = '{id}'")).await;
         assert_eq!(delete(&db, &[&id]).await["result"], json!({ "deleted": [id] }), "{change}");
     }
     let unknown = UNKNOWN.to_owned().try_into().unwrap();
@@ -62,14 +62,16 @@ async fn deletion_leaves_only_the_artifact_and_a_record_without_the_job_s_data(d
     admitted(&db).await;
     put_in_state(&db, &id, JobStatus::Dead).await;
     let artifact = "insert into artifact (key, state, sha256, size_bytes, owner) values ('a', 'REFERENCED', repeat('0', 64), 9, 'x');
-                    update job set artifact_key = 'a', artifact_offset = 0, artifact_length = 9";
+                    update job set artifact_key = 'a', artifact_offset = 0, artifact_length = 9;
+                    insert into job_artifact select job_id, artifact_key from job";
     execute(&db, artifact).await;
 
     delete(&db, &[&id]).await;
 
     for table in [
         "job",
-        "outbox_event",
+        "job_death",
+        "job_artifact",
         "job_failure",
         "tailcar_turn",
         "operator_action as a where a::text ~ 'eve@|shop'",
@@ -104,7 +106,7 @@ async fn job_that_is_redriven_while_the_deletion_waits_for_it_stays(db: PgPool) 
     let (id, other) = (dead(&db, "away").await, dead(&db, "away").await);
     let confirmation = confirmation(&preview(&db, &[&id, &other]).await);
     let mut holder = db.begin().await.unwrap();
-    let again = "update job set redrive_generation = 1 where job_id = $1";
+    let again = "select tailcar_revive(job_id, now(), now()) from (select job_id from job where job_id = $1 for no key update) as locked";
     sqlx::query(again).bind(id.as_str()).execute(&mut *holder).await.unwrap();
 
     let (report, ()) = tokio::join!(report(&db, &confirmation), async {
@@ -128,8 +130,8 @@ async fn preview_names_exactly_the_ordered_groups_that_go_on(db: PgPool) {
     for first in &firsts {
         put_in_state(&db, first, JobStatus::Dead).await;
     }
-    let changes = "update job set status = 'DEAD', dead_reason = 'EXPIRED', finished_at = now() where job_key = 'held:2';
-                   update job set dismissed_at = now() where job_key = 'dismissed:1'";
+    let changes = "select tailcar_record_death(outbox, 'EXPIRED', null) from outbox join job using (job_id) where job_key = 'held:2';
+                   update job_death set dismissed_at = now() where turn_group = 'dismissed'";
     execute(&db, changes).await;
     assert_eq!(admitted(&db).await, ["dismissed:2"]);
 

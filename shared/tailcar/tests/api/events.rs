@@ -9,7 +9,7 @@ use tailcar::{NewEvent, publish_traced};
 use super::privileged::{confirmation, count, keyed, report, submit};
 use super::{UNKNOWN, begin_for_good, execute, get, read};
 
-const SEND: &str = "update outbox_event set status = 'PUBLISHED', published_at = now()";
+const SEND: &str = "update integration_event set status = 'PUBLISHED', published_at = now()";
 
 fn event(body: &str) -> NewEvent {
     NewEvent { destination: "crm".to_owned(), body: body.to_owned(), ..NewEvent::default() }
@@ -56,7 +56,7 @@ async fn event_is_found_by_any_of_its_ids_without_reading_the_others(db: PgPool)
         "select tailcar_publish(name, name, id => 'Order 17') from unnest(array['crm', 'erp']) as name",
     )
     .await;
-    let id: String = sqlx::query_scalar("select min(event_id) from outbox_event where body = 'crm'")
+    let id: String = sqlx::query_scalar("select min(event_id) from integration_event where body = 'crm'")
         .fetch_one(&db)
         .await
         .unwrap();
@@ -71,7 +71,7 @@ async fn event_is_found_by_any_of_its_ids_without_reading_the_others(db: PgPool)
     begin_for_good(&one).await;
     let rows_read = async || -> i64 {
         let read = "select sum(pg_stat_get_xact_tuples_returned(oid))::bigint from pg_class left join pg_index on indexrelid = oid
-                     where coalesce(indrelid, oid) = 'outbox_event'::regclass";
+                     where coalesce(indrelid, oid) = 'integration_event'::regclass";
         sqlx::query_scalar(read).fetch_one(&one).await.unwrap()
     };
 
@@ -121,7 +121,7 @@ async fn event_can_be_deleted_only_once_it_is_sent(db: PgPool) {
     );
 
     let preview = report(&db, &json!({ "action": "delete", "job_ids": [sent, waiting] })).await;
-    assert_eq!(count(&db, "outbox_event").await, 2);
+    assert_eq!(count(&db, "integration_event").await, 2);
     report(&db, &confirmation(&preview)).await;
 
     assert_eq!(preview["result"], json!({ "deleted": [sent], "not_sent": [waiting] }));

@@ -66,7 +66,7 @@ async fn equal_failures_in_a_row_are_one_step_that_says_where_each_ran(db: PgPoo
     let id = queued(&db, &new_job("mail")).await;
     let failures = "insert into job_failure (job_id, redrive_generation, attempt, error, ran_on)
                     select job_id, 0, n, case n when 4 then 'refused' else 'no route' end, '<web-' || n
-                      from job, generate_series(1, 4) as n";
+                      from tailcar_job_detail, generate_series(1, 4) as n";
     execute(&db, failures).await;
 
     let (_, page) = get(&db, &format!("/pipeline/jobs/{id}")).await;
@@ -82,7 +82,7 @@ async fn equal_failures_in_a_row_are_one_step_that_says_where_each_ran(db: PgPoo
 async fn job_whose_handler_named_no_reason_has_its_error_as_the_headline(db: PgPool) {
     let id = dead(&db, "the <card> has expired\nTraceback").await;
     for (reason, headline) in [("REFUSED", "REFUSED"), ("UNNAMED", "the &lt;card&gt; has expired")] {
-        execute(&db, &format!("update job set dead_reason = '{reason}'")).await;
+        execute(&db, &format!("update job_death set dead_reason = '{reason}'")).await;
         let cause = read(&db, "/v1/pipeline").await["causes"][0]["cause"].as_str().unwrap().to_owned();
 
         for path in [format!("/pipeline/jobs/{id}"), format!("/pipeline/causes/{cause}")] {
@@ -101,7 +101,7 @@ async fn message_counts_as_sent_only_if_it_was_published_before_the_job_ran(db: 
         }
         // A relay publishes the event first, and a worker last.
         for (published_at, is_sent) in [("now() - interval '1 minute'", true), ("now()", false)] {
-            execute(&db, &format!("update outbox_event set status = 'PUBLISHED', published_at = {published_at} where redrive_generation = 0")).await;
+            execute(&db, &format!("update job_death set sent_at = {published_at}")).await;
 
             let (_, page) = get(&db, &format!("/pipeline/jobs/{id}")).await;
 

@@ -8,7 +8,7 @@ use tailcar::job::JobStatus;
 use testkit::jobs::{put_in_state, queued_job};
 use testkit::outbox::{fill, vacuum};
 
-use super::{act, answer, dead, execute, get, read, rows_read};
+use super::{JOB_TABLES, SUCCEED, act, answer, dead, execute, get, read, rows_read};
 
 async fn listed(db: &PgPool, query: &str, field: &str) -> Vec<String> {
     let list = read(db, &format!("/v1/pipeline/jobs?{query}")).await;
@@ -18,9 +18,9 @@ async fn listed(db: &PgPool, query: &str, field: &str) -> Vec<String> {
 #[testkit::test(OwnSchema)]
 async fn each_job_is_in_the_list_of_its_state_and_in_no_other(db: PgPool) {
     dead(&db, "away").await;
-    execute(&db, "update job set dead_reason = 'CANCELLED', dismissed_at = now()").await;
+    execute(&db, "update job_death set dead_reason = 'CANCELLED', dismissed_at = now()").await;
     queued_job(&db).await;
-    execute(&db, "update job set enqueued_at = now() + '1 day' where finished_at is null").await;
+    execute(&db, "update outbox set enqueued_at = now() + '1 day'").await;
     for status in JobStatus::ALL {
         put_in_state(&db, &queued_job(&db).await, status).await;
     }
@@ -92,7 +92,7 @@ async fn preview_describes_the_first_jobs_that_it_would_change(db: PgPool) {
 async fn search_for_a_whole_key_reads_no_backlog(db: PgPool) {
     fill(&db, "news", "backlog", 5_000, "{}").await.unwrap();
     execute(&db, "select tailcar_enqueue_job('news', key => 'user:1')").await;
-    vacuum(&db, &["job"]).await;
+    vacuum(&db, &JOB_TABLES).await;
 
     let rows =
         rows_read(&db, async |db| assert_eq!(listed(db, "search=user:1", "key").await, ["user:1"])).await;
@@ -122,9 +122,10 @@ mod long {
     async fn list_reads_a_bounded_part_of_a_backlog_and_says_if_that_was_not_enough(db: PgPool) {
         fill(&db, "news", "backlog", 40_000, "{}").await.unwrap();
         // Each half has one time, so a list that broke ties would read all of it.
-        let halves = "update job set job_key = 'k' || job_id, enqueued_at = now() + (job_id < '8')::int * interval '1 day'";
+        let halves = "update job set job_key = 'k' || job_id;
+                  update outbox set enqueued_at = now() + (job_id < '8')::int * interval '1 day'";
         execute(&db, halves).await;
-        vacuum(&db, &["job"]).await;
+        vacuum(&db, &JOB_TABLES).await;
 
         for (query, partial) in [
             ("state=scheduled", false),
@@ -153,13 +154,12 @@ async fn job_whose_payload_rust_cannot_parse_still_has_its_page(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn list_does_not_read_all_cancelled_jobs_when_the_planner_expects_few(db: PgPool) {
-    execute(&db, "alter table job set (autovacuum_enabled = off)").await;
+    execute(&db, "alter table job_death set (autovacuum_enabled = off)").await;
     fill(&db, "news", "history", 20_000, "{}").await.unwrap();
-    let cancel = "update job set status = 'DEAD', dead_reason = 'CANCELLED', dismissed_at = now() where dead_reason is null";
-    execute(&db, "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()").await;
-    execute(&db, &format!("{cancel} and job_id < '2'")).await;
-    vacuum(&db, &["job"]).await;
-    execute(&db, &format!("{cancel} and job_id < '8'")).await;
+    let cancel = "select tailcar_cancel_job(job_id) from outbox where job_id <";
+    execute(&db, &format!("{cancel} '2'")).await;
+    vacuum(&db, &JOB_TABLES).await;
+    execute(&db, &format!("{cancel} '8'; {SUCCEED}")).await;
 
     let rows =
         rows_read(&db, async |db| assert_eq!(listed(db, "state=cancelled", "state").await.len(), 50)).await;

@@ -36,6 +36,9 @@ use testkit::outbox::{buffers, fill, vacuum};
 
 /// For one page, whatever the history: a few descents in each index, and the rows shown.
 const BUFFERS_MAX: i64 = 200;
+const JOB_TABLES: [&str; 5] = ["job", "outbox", "job_success", "job_death", "job_failure"];
+/// Makes every unfinished job succeed.
+const SUCCEED: &str = "with ended as (delete from outbox returning (tailcar_success_of(outbox, null)).*) insert into job_success table ended";
 const UNKNOWN: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 fn app(db: &PgPool) -> Router {
@@ -86,14 +89,14 @@ async fn begin_for_good(one: &PgPool) {
 async fn rows_read(db: &PgPool, work: impl AsyncFnOnce(&PgPool)) -> i64 {
     let read = "select sum(pg_stat_get_xact_tuples_returned(oid))::bigint
                   from pg_class left join pg_index on indexrelid = oid
-                 where coalesce(indrelid, oid) in ('job'::regclass, 'job_failure'::regclass)";
+                 where coalesce(indrelid, oid) = any($1::text[]::regclass[])";
     let one =
         PgPoolOptions::new().max_connections(1).connect_with((*db.connect_options()).clone()).await.unwrap();
     // The counters are exact only within a transaction. Begun by sqlx, it turns those of `work` into savepoints.
     begin_for_good(&one).await;
-    let before: i64 = sqlx::query_scalar(read).fetch_one(&one).await.unwrap();
+    let before: i64 = sqlx::query_scalar(read).bind(JOB_TABLES).fetch_one(&one).await.unwrap();
     work(&one).await;
-    let after: i64 = sqlx::query_scalar(read).fetch_one(&one).await.unwrap();
+    let after: i64 = sqlx::query_scalar(read).bind(JOB_TABLES).fetch_one(&one).await.unwrap();
     execute(&one, "commit").await;
     after - before
 }
@@ -226,8 +229,7 @@ mod long {
     async fn no_page_reads_finished_history(db: PgPool) {
         fill(&db, "news", "history", 30_000, "{}").await.unwrap();
         for statement in [
-            "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()",
-            "update outbox_event set status = 'PUBLISHED', published_at = now()",
+            SUCCEED,
             "insert into job_failure select job_id, 0, 1, 'x', now() - interval '5 min' from job",
             "insert into operator_action (action, who, why, selection, dry_run, result)
          select 'REDRIVE', 'ada', 'old', '{}', false, jsonb_build_object('redriven', jsonb_build_array(
@@ -235,7 +237,8 @@ mod long {
         ] {
             sqlx::query(statement).execute(&db).await.unwrap();
         }
-        vacuum(&db, &["job", "outbox_event", "job_failure", "operator_action"]).await;
+        let tables = [&JOB_TABLES[..], &["operator_action"]].concat();
+        vacuum(&db, &tables).await;
         let id = dead(&db, "away").await;
         let cause = read(&db, "/v1/pipeline").await["causes"][0]["cause"].as_str().unwrap().to_owned();
         // One connection, so that its own counts include everything.
@@ -256,7 +259,6 @@ mod long {
             &format!("/pipeline/causes/{cause}"),
             &format!("/pipeline/jobs/{id}"),
         ] {
-            let tables = ["job", "outbox_event", "job_failure", "operator_action"];
             let before = buffers(&one, &tables).await.unwrap();
             let (status, _) = get(&one, path).await;
             let buffers = buffers(&one, &tables).await.unwrap() - before;

@@ -10,7 +10,7 @@ use testkit::jobs::{put_in_state, queued_job};
 use testkit::outbox::{fill, vacuum};
 use tower::ServiceExt;
 
-use super::{act, answer, dead, execute, get, read, rows_read};
+use super::{JOB_TABLES, SUCCEED, act, answer, dead, execute, get, read, rows_read};
 
 async fn found(db: &PgPool, query: &str) -> Vec<String> {
     let list = read(db, &format!("/v1/pipeline/jobs?contains={query}")).await;
@@ -20,13 +20,16 @@ async fn found(db: &PgPool, query: &str) -> Vec<String> {
 #[testkit::test(OwnSchema)]
 async fn job_in_any_state_is_found_by_any_part_of_its_key_payload_or_error(db: PgPool) {
     dead(&db, "away").await;
-    execute(&db, "update job set dead_reason = 'CANCELLED', dismissed_at = now()").await;
+    execute(&db, "update job_death set dead_reason = 'CANCELLED', dismissed_at = now()").await;
     queued_job(&db).await;
-    execute(&db, "update job set enqueued_at = now() + '1 day' where finished_at is null").await;
+    execute(&db, "update outbox set enqueued_at = now() + '1 day'").await;
     for status in JobStatus::ALL {
         put_in_state(&db, &queued_job(&db).await, status).await;
     }
-    let texts = r#"update job set job_key = '17:Ada@example.com', payload = '{"issue": "50%_off"}', last_error = 'got 503'"#;
+    let texts = r#"update job set job_key = '17:Ada@example.com', payload = '{"issue": "50%_off"}';
+                   update outbox set last_error = 'got 503';
+                   update job_success set last_error = 'got 503';
+                   update job_death set last_error = 'got 503'"#;
     execute(&db, texts).await;
     queued_job(&db).await;
 
@@ -49,7 +52,7 @@ async fn job_in_any_state_is_found_by_any_part_of_its_key_payload_or_error(db: P
 #[testkit::test(OwnSchema)]
 async fn dismissed_job_is_found_but_not_listed(db: PgPool) {
     dead(&db, "no mailbox for ada").await;
-    execute(&db, "update job set dismissed_at = now()").await;
+    execute(&db, "update job_death set dismissed_at = now()").await;
 
     for (query, states) in [
         ("ada", &["dead"][..]),
@@ -65,11 +68,13 @@ async fn dismissed_job_is_found_but_not_listed(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn search_stops_at_the_bound_that_it_states_and_a_key_s_beginning_goes_beyond(db: PgPool) {
     fill(&db, "news", "history", 21_000, "{}").await.unwrap();
-    let history = "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now();
-                   select tailcar_enqueue_job('news', key => 'old:ada');
-                   update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = '2020-01-01' where job_key = 'old:ada'";
-    execute(&db, history).await;
-    vacuum(&db, &["job"]).await;
+    let history = format!(
+        "select tailcar_enqueue_job('news', key => 'old:ada');
+         {SUCCEED};
+         update job_success set finished_at = '2020-01-01' where job_id = (select job_id from job where job_key = 'old:ada')"
+    );
+    execute(&db, &history).await;
+    vacuum(&db, &JOB_TABLES).await;
 
     let rows = rows_read(&db, async |db| assert_eq!(found(db, "ada").await, [""; 0])).await;
 
@@ -99,7 +104,7 @@ async fn retrying_jobs_are_grouped_by_cause_and_a_pause_says_why(db: PgPool) {
         let id = queued_job(&db).await;
         execute(
             &db,
-            &format!("update job set status = 'RETRY', last_error = '{error}' where job_id = '{id}'"),
+            &format!("update outbox set status = 'RETRY', last_error = '{error}' where job_id = '{id}'"),
         )
         .await;
     }
@@ -155,7 +160,7 @@ async fn redrive_in_the_console_spreads_its_jobs_at_the_rate_if_there_is_one(db:
         assert_eq!(post(format!("{confirm}&rate_per_second=fast")).await.0, StatusCode::BAD_REQUEST);
         assert_eq!(post(format!("{confirm}&rate_per_second={rate}")).await.0, StatusCode::OK);
 
-        let spread = "select extract(epoch from max(enqueued_at) - min(enqueued_at))::bigint from job where status = 'PENDING'";
+        let spread = "select extract(epoch from max(enqueued_at) - min(enqueued_at))::bigint from jobs where status = 'PENDING'";
         assert_eq!(number(spread).await, seconds);
     }
 }
@@ -165,8 +170,8 @@ async fn chart_of_a_quarter_hour_has_a_bar_for_each_minute_and_the_time_from_due
     for (minutes, seconds) in [(2, 1), (2, 2), (3, 12), (20, 600)] {
         let id = queued_job(&db).await;
         let done = format!(
-            "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() - interval '{minutes} min',
-                            enqueued_at = now() - interval '{minutes} min {seconds} s'
+            "{SUCCEED};
+             update job_success set finished_at = now() - interval '{minutes} min', enqueued_at = now() - interval '{minutes} min {seconds} s'
               where job_id = '{id}'"
         );
         execute(&db, &done).await;
@@ -232,7 +237,7 @@ async fn quotes_and_backslashes_are_found_with_or_without_their_escapes(db: PgPo
 #[testkit::test(OwnSchema)]
 async fn search_that_is_only_cut_by_its_limit_names_no_bound(db: PgPool) {
     fill(&db, "news", "mail", 3, "{}").await.unwrap();
-    execute(&db, "update job set last_error = 'no mailbox for ada'").await;
+    execute(&db, "update outbox set last_error = 'no mailbox for ada'").await;
 
     let (_, page) = get(&db, "/pipeline/jobs?contains=ada&limit=2").await;
 
@@ -246,7 +251,7 @@ async fn retry_whose_time_has_passed_is_called_due(db: PgPool) {
     let id: String = sqlx::query_scalar("select job_id from job").fetch_one(&db).await.unwrap();
 
     for (wait, is_due) in [("1 hour", false), ("-1 minute", true)] {
-        execute(&db, &format!("update job set next_attempt_at = now() + interval '{wait}'")).await;
+        execute(&db, &format!("update outbox set next_attempt_at = now() + interval '{wait}'")).await;
         for (path, words) in
             [("", "was due"), ("/jobs", "retry due"), (&format!("/jobs/{id}"), "attempt was due")]
         {

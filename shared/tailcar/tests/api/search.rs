@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use sqlx::PgPool;
 use testkit::outbox::{fill, vacuum};
 
-use super::{act, dead, execute, get, read, rows_read};
+use super::{JOB_TABLES, SUCCEED, act, dead, execute, get, read, rows_read};
 
 /// The ids in each step of a search.
 async fn steps(db: &PgPool, query: &str) -> Vec<Vec<String>> {
@@ -32,7 +32,7 @@ async fn steps(db: &PgPool, query: &str) -> Vec<Vec<String>> {
 }
 
 async fn ids(db: &PgPool, condition: &str) -> BTreeSet<String> {
-    let query = sqlx::AssertSqlSafe(format!("select job_id from job where {condition}"));
+    let query = sqlx::AssertSqlSafe(format!("select job_id from tailcar_job_detail where {condition}"));
     sqlx::query_scalar(query).fetch_all(db).await.unwrap().into_iter().collect()
 }
 
@@ -50,11 +50,22 @@ async fn id_matches_from_eight_characters(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn list_that_is_cut_by_its_limit_goes_on_without_skipping_a_job(db: PgPool) {
     fill(&db, "news", "history", 90, "{}").await.unwrap();
-    let history = "update job set finished_at = now() - n / 3 * interval '1 hour', attempt_count = 1, last_error = 'for ada',
-                          status = case when n % 5 = 0 then 'DEAD' else 'SUCCEEDED' end,
-                          dead_reason = case when n % 10 = 0 then 'CANCELLED' when n % 5 = 0 then 'BAD' end,
-                          dismissed_at = case when n % 10 = 0 then now() - n * interval '1 min' end
-                     from (select job_id as id, row_number() over () as n from job) as numbered where job_id = id";
+    let history = &format!(
+        "update outbox set attempt_count = 1, last_error = 'for ada';
+         select tailcar_record_death(outbox, case when sequence % 10 = 0 then 'CANCELLED' else 'BAD' end, null)
+           from outbox where sequence % 5 = 0;
+         {SUCCEED};
+         with numbered as (
+             select job_id as id, row_number() over (order by job_id) as n from job
+         ), succeeded as (
+             update job_success set finished_at = now() - n / 3 * interval '1 hour' from numbered where job_id = id
+         )
+         update job_death
+            set finished_at = now() - n / 3 * interval '1 hour',
+                dismissed_at = case when dead_reason = 'CANCELLED' then now() - n * interval '1 min' end
+           from numbered
+          where job_id = id"
+    );
     execute(&db, history).await;
 
     for (query, condition) in [
@@ -76,7 +87,7 @@ async fn list_that_is_cut_by_its_limit_goes_on_without_skipping_a_job(db: PgPool
 #[testkit::test(OwnSchema)]
 async fn list_before_a_time_offers_actions_only_on_its_own_jobs(db: PgPool) {
     let (old, new) = (dead(&db, "away").await, dead(&db, "away").await);
-    execute(&db, &format!("update job set finished_at = '2020-01-01Z' where job_id = '{old}'")).await;
+    execute(&db, &format!("update job_death set finished_at = '2020-01-01Z' where job_id = '{old}'")).await;
 
     let (_, page) = get(&db, "/pipeline/jobs?state=dead&before=2020-01-02").await;
 
@@ -142,16 +153,19 @@ mod long {
         db: PgPool,
     ) {
         fill(&db, "news", "history", 43_000, "{}").await.unwrap();
-        let history = "update job set status = 'SUCCEEDED', attempt_count = 1,
-                              finished_at = '2026-03-02Z'::timestamptz - greatest(n - 21000, 0) * interval '1 s',
+        execute(&db, SUCCEED).await;
+        let history = "update job_success
+                          set finished_at = '2026-03-02Z'::timestamptz - greatest(n - 21000, 0) * interval '1 s',
                               job_type = case when n % 500 = 0 then 'report' else 'news' end,
                               last_error = case when n % 500 = 0 then 'for ada' end
-                         from (select job_id as id, row_number() over () as n from job) as numbered where job_id = id";
+                         from (select job_id as id, row_number() over () as n from job) as numbered where job_id = id;
+                       update job set job_type = 'report' where job_id in (select job_id from job_success where job_type = 'report')";
         execute(&db, history).await;
         let dead = dead(&db, "for ada").await;
-        execute(&db, "update job set finished_at = '2020-01-01Z', job_type = 'report' where status = 'DEAD'")
-            .await;
-        vacuum(&db, &["job"]).await;
+        let oldest = "update job_death set finished_at = '2020-01-01Z', job_type = 'report';
+                      update job set job_type = 'report' where job_id = (select job_id from job_death)";
+        execute(&db, oldest).await;
+        vacuum(&db, &JOB_TABLES).await;
 
         for query in ["contains=ada&limit=100", "job_type=report&limit=100"] {
             let steps = steps(&db, query).await;

@@ -7,7 +7,7 @@ use tailcar::monitor::throughput::{record, since};
 use testkit::jobs::{put_in_state, queued_job};
 use testkit::outbox::{fill, vacuum};
 
-use super::{execute, get, read, rows_read};
+use super::{JOB_TABLES, SUCCEED, execute, get, read, rows_read};
 
 async fn totals(db: &PgPool, destination: &str) -> (u64, u64) {
     let minutes = since(db, DateTime::UNIX_EPOCH).await.unwrap();
@@ -21,9 +21,10 @@ async fn each_success_and_failure_counts_once_whether_runs_are_missed_repeated_o
     for status in JobStatus::ALL {
         put_in_state(&db, &queued_job(&db).await, status).await;
     }
-    let earlier = "update job set finished_at = date_trunc('minute', finished_at) - interval '40 minutes';
+    let earlier = "update job_success set finished_at = date_trunc('minute', finished_at) - interval '40 minutes';
+                   update job_death set finished_at = date_trunc('minute', finished_at) - interval '40 minutes';
                    select tailcar_publish('billing', 'hello');
-                   update outbox_event set status = 'PUBLISHED', published_at = now()";
+                   update integration_event set status = 'PUBLISHED', published_at = now()";
     execute(&db, earlier).await;
 
     for _ in 0..2 {
@@ -41,7 +42,8 @@ async fn each_success_and_failure_counts_once_whether_runs_are_missed_repeated_o
 async fn job_that_commits_after_its_minute_was_counted_is_counted(db: PgPool) {
     queued_job(&db).await;
     record(&db).await.unwrap();
-    let late = "update job set status = 'SUCCEEDED', attempt_count = 1,
+    execute(&db, SUCCEED).await;
+    let late = "update job_success set
                                finished_at = (select max(counted_at) from tailcar_throughput) - interval '59 seconds'";
     execute(&db, late).await;
 
@@ -53,11 +55,12 @@ async fn job_that_commits_after_its_minute_was_counted_is_counted(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn recording_neither_reads_nor_keeps_what_is_older_than_a_day(db: PgPool) {
     fill(&db, "news", "history", 10_000, "{}").await.unwrap();
-    let history = r#"update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() - interval '25 hours';
-                     insert into job_failure select job_id, 0, 1, 'x', finished_at from job;
+    execute(&db, SUCCEED).await;
+    let history = r#"update job_success set finished_at = now() - interval '25 hours';
+                     insert into job_failure select job_id, 0, 1, 'x', finished_at from jobs;
                      insert into tailcar_throughput values (now() - interval '25 hours', '{"news": 10000}', '{}')"#;
     execute(&db, history).await;
-    vacuum(&db, &["job", "job_failure"]).await;
+    vacuum(&db, &JOB_TABLES).await;
 
     let rows = rows_read(&db, async |db| record(db).await.unwrap()).await;
 
@@ -69,7 +72,8 @@ async fn type_has_its_waits_and_run_times_apart_also_after_its_minutes_became_ho
     for (minutes, ran_ms) in [(2, "1000"), (3, "3000"), (3, "null")] {
         let id = queued_job(&db).await;
         let done = format!(
-            "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() - interval '{minutes} min',
+            "{SUCCEED};
+             update job_success set finished_at = now() - interval '{minutes} min',
                             enqueued_at = now() - interval '{minutes} min 7 s', ran_ms = {ran_ms}
               where job_id = '{id}';
              insert into job_failure values ('{id}', 0, 1, 'away', now() - interval '5 min')"
@@ -126,7 +130,7 @@ async fn outdated_measurement_is_given_with_its_age_and_never_as_the_present_siz
     fill(&db, "news", "flood", 2_000, "{}").await.unwrap();
     // Most of its jobs were cancelled since.
     let outdated = "insert into tailcar_backlog (destination, jobs, measured_at) values ('news', 9000, now() - interval '10 min');
-                    update job set enqueued_at = now() - interval '20 min'";
+                    update outbox set enqueued_at = now() - interval '20 min'";
     execute(&db, outdated).await;
 
     let (page, now) = (get(&db, "/pipeline").await.1, read(&db, "/v1/pipeline").await);

@@ -10,31 +10,33 @@ use tokio::time::{sleep, timeout};
 
 use super::{execute, get, read};
 
-const OLD: &str = "update job set enqueued_at = now() - interval '20 minutes'";
-const RUNNING: &str = "update job set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(),
+const OLD: &str = "update outbox set enqueued_at = now() - interval '20 minutes'";
+const RUNNING: &str =
+    "update outbox set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(),
                                       lease_until = now() + interval '1 h'";
-const LEASE_ENDED: &str = "update job set lease_until = now() - interval '6 min' where status = 'CLAIMED'";
-const CRASHED_AGAIN: &str = r#"update job set lease_until = now(); insert into tailcar_throughput values (now(), '{}', '{"news": 1}')"#;
+const LEASE_ENDED: &str = "update outbox set lease_until = now() - interval '6 min' where status = 'CLAIMED'";
+const CRASHED_AGAIN: &str = r#"update outbox set lease_until = now(); insert into tailcar_throughput values (now(), '{}', '{"news": 1}')"#;
 const ANOTHER: &str = "select tailcar_enqueue_job('news')";
 const PUBLISHED: &str = "select tailcar_publish('news', 'order.paid', '{}')";
-const SENT: &str = "update outbox_event set status = 'PUBLISHED', published_at = now()";
-const RETRYING: &str = "update job set status = 'RETRY', last_error = '503' where finished_at is null";
-const OVERDUE: &str = "update job set next_attempt_at = now() - interval '6 minutes'";
+const SENT: &str = "update outbox set send_at = null, sent_at = now()";
+const RETRYING: &str = "update outbox set status = 'RETRY', last_error = '503'";
+const OVERDUE: &str = "update outbox set next_attempt_at = now() - interval '6 minutes'";
 const FLOWING: &str = r#"insert into tailcar_throughput values (now(), '{"news": 90}', '{"news": 9}')"#;
 const FAILING: &str = r#"insert into tailcar_throughput values (now(), '{"news": 1}', '{"news": 9}')"#;
 const EARLIER_FAILURES: &str = "update job_failure set failed_at = now() - interval '3 min'";
 /// Five attempts just now, which the reconciler has not counted yet.
-const FAILED: &str = "update job set status = 'RETRY', attempt_count = 5, last_error = '503' where finished_at is null;
+const FAILED: &str = "update outbox set status = 'RETRY', attempt_count = 5, last_error = '503';
                       insert into job_failure select job_id, 0, attempt, '503' from job, generate_series(1, 5) as attempt";
-const SUCCEEDED: &str = "insert into job (job_id, job_type, destination, payload, max_attempts, attempt_count, status, finished_at)
-                         select repeat(n::text, 64), 'news', 'news', '{}', 1, 1, 'SUCCEEDED', now() from generate_series(1, 5) as n";
+const SUCCEEDED: &str = "select tailcar_enqueue_job('news', max_attempts => 1) from generate_series(1, 5);
+                         with ended as (delete from outbox where max_attempts = 1 returning (tailcar_success_of(outbox, null)).*)
+                         insert into job_success table ended";
 /// Of jobs that newer ones have replaced since.
 const LONG_STREAK: &str =
     "insert into tailcar_type_throughput values ('news', now() - interval '16 min', 0, 5, 0, 0, 0, 0, 0)";
 const CANNOT_START: &str = "insert into tailcar_start_failure values ('news', 'MAIL_KEY is not set')";
 const BROKEN: &str = "update lane set failure_count = 3, retry_at = now(), last_error = 'AccessDenied'";
 const PAUSED: &str = "update lane set pause_count = 1, paused_until = now() + '1 hour'";
-const DEAD: &str = "update job set status = 'DEAD', dead_reason = 'EXPIRED', finished_at = now()";
+const DEAD: &str = "select tailcar_record_death(outbox, 'EXPIRED', null) from outbox";
 const SCHEDULED: &str = "select tailcar_enqueue_job('news', run_at => now() + '1 day')";
 /// By code that has stopped.
 const DECLARED: &str = "insert into tailcar_limit (destination, in_order, digest, held_until, applied_until)
@@ -50,7 +52,7 @@ const QUARANTINED: &str =
     "insert into quarantined_message values ('m', 'q', null, '{}', 1, 'X', 'x', '2020-01-01')";
 
 async fn problems_after(db: &PgPool, statements: &[&str]) -> Vec<String> {
-    execute(db, "truncate job, outbox_event, lane, tailcar_throughput, tailcar_start_failure, quarantined_message, tailcar_retention").await;
+    execute(db, "truncate job, integration_event, lane, tailcar_throughput, tailcar_start_failure, quarantined_message, tailcar_retention").await;
     execute(
         db,
         "delete from tailcar_limit; delete from tailcar_job_type; delete from tailcar_type_throughput; delete from tailcar_worker;
@@ -93,7 +95,12 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         (&[OLD, SENT, RETRYING, OVERDUE, FLOWING], "news is behind"),
         (&[ANOTHER, FAILED, EARLIER_FAILURES, FAILING], "10 of the last 10 attempts in news failed"),
         (
-            &[SUCCEEDED, "update job set finished_at = finished_at - interval '1 min'", FLOWING, FAILED],
+            &[
+                SUCCEEDED,
+                "update job_success set finished_at = finished_at - interval '1 min'",
+                FLOWING,
+                FAILED,
+            ],
             "has failed 5 times",
         ),
         (&[FAILED], r#"has failed 5 times: \"503\""#),
@@ -101,7 +108,11 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         (&[SENT, CANNOT_START], "MAIL_KEY is not set"),
         (&[RETRYING, FLOWING, LONG_STREAK], "news is failing"),
         (
-            &[PUBLISHED, "delete from job", "update outbox_event set created_at = now() - interval '6 min'"],
+            &[
+                PUBLISHED,
+                "delete from job",
+                "update integration_event set created_at = now() - interval '6 min'",
+            ],
             "an integration event has waited 6 min",
         ),
         (&[OLD, BROKEN], "AccessDenied"),
@@ -115,10 +126,7 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
             &[TWO_RELEASES, "update tailcar_hold set began_at = now() - interval '1 h'"],
             "disagreed about the limits of news",
         ),
-        (
-            &["select setval('outbox_event_sequence_seq', 1, false)"],
-            "which advances outbox_event_sequence_seq",
-        ),
+        (&["select setval('tailcar_order_seq', 1, false)"], "which advances tailcar_order_seq"),
         (&[OLD, PAUSED], "busy"),
         (&[PAUSED, "update lane set paused_by = 'arn:aws:iam::1:user/ada'"], "Paused by user/ada."),
         (&[DEAD], "1 dead job in news"),
@@ -179,8 +187,8 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
         &[FAILING],
         &[RETRYING, FAILING, r#"update tailcar_throughput set failed = '{"news": 3000}'"#],
         &[FAILED, SUCCEEDED],
-        &[FAILED, "update job set status = 'PENDING'"],
-        &[FAILED, "update job set redrive_generation = 1"],
+        &[FAILED, "update outbox set status = 'PENDING'"],
+        &[FAILED, "update outbox set redrive_generation = 1"],
         &[FAILED, "delete from job_failure where attempt = 5"],
         &[FAILED, EARLIER_FAILURES],
         &[CANNOT_START, "update tailcar_start_failure set failed_at = now() - interval '1 hour'"],
@@ -194,7 +202,7 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
         &[DECLARED, OTHER_CODE, "update tailcar_limit set held_until = now() + '1 hour'"],
         &["insert into tailcar_retention (caught_up_at) values (now() - interval '2 hours')"],
         &[PAUSED, "update lane set paused_until = now(), paused_by = 'ada'"],
-        &[DEAD, "update job set dismissed_at = now()"],
+        &[DEAD, "update job_death set dismissed_at = now()"],
         &[QUARANTINED, "update quarantined_message set last_seen_at = first_seen_at"],
     ] {
         assert_eq!(problems_after(&db, statements).await, [""; 0], "{statements:?}");
@@ -214,7 +222,7 @@ async fn healthy_verdict_points_at_retrying_jobs(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn retry_waits_for_a_pause_unless_it_is_due_later(db: PgPool) {
-    let later = "update job set next_attempt_at = now() + '2 hours'";
+    let later = "update outbox set next_attempt_at = now() + '2 hours'";
     for (statements, waits) in [
         (&[RETRYING, PAUSED][..], true),
         (&[RETRYING, PAUSED, later], false),

@@ -61,7 +61,7 @@ async fn open_cancellation_delays_no_neighbour_and_repeats_no_call_if_it_is_roll
         Ok(())
     });
     let roll_back = async {
-        let done = "select count(*) from job where status = 'SUCCEEDED'";
+        let done = "select count(*) from jobs where status = 'SUCCEEDED'";
         while whole(&db, done).await < 9 {}
         // Until the tenth has met the lock more than once.
         sleep(Duration::from_millis(500)).await;

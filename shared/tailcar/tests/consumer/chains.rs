@@ -47,7 +47,7 @@ async fn job_that_goes_wrong_anywhere_in_a_chain_costs_no_neighbour(db: PgPool) 
         ("rollback", "TRANSACTION_ENDED 1"),
         ("rollback; begin", "TRANSACTION_ENDED 1"),
         (
-            "update job set claimed_by = gen_random_uuid() where payload::text like '%gen_random%'",
+            "update outbox set claimed_by = gen_random_uuid() where job_id in (select job_id from jobs where payload::text like '%gen_random%')",
             "CLAIMED 1",
         ),
     ] {
@@ -72,6 +72,6 @@ async fn run_time_of_a_job_is_its_handlers_own_and_not_the_time_since_the_claim(
 
     assert_eq!(run(&db, OWN, &["select pg_sleep(0.02)"; 3]).await, [DONE; 3]);
 
-    let own = "select count(*) from job where ran_ms between 20 and 3600000";
+    let own = "select count(*) from jobs where ran_ms between 20 and 3600000";
     assert_eq!(sqlx::query_scalar::<_, i64>(own).fetch_one(&db).await.unwrap(), 3);
 }

@@ -42,7 +42,7 @@ async fn run(db: &PgPool, handler: impl Handler, by: u32) -> String {
     let job = kit.add(Count { by }).await;
     let status: JobStatus = kit.deliver(&job).await;
     let rest = sqlx::query_scalar(
-        "select concat_ws(' ', attempt_count, dead_reason, last_error) from job where job_id = $1",
+        "select concat_ws(' ', attempt_count, dead_reason, last_error) from jobs where job_id = $1",
     );
     let rest: String = rest.bind(job.as_str()).fetch_one(db).await.unwrap();
     format!("{status} {rest}")

@@ -34,18 +34,19 @@ async fn jobs_without_rows_are_completed_together_and_fail_alone(db: PgPool) {
     kit.deliver_batch(&jobs).await;
 
     assert_eq!(outcomes(&db, &jobs).await, ["SUCCEEDED 1", "RETRY 1", "SUCCEEDED 1"]);
-    assert_eq!(kit.count("select count(distinct xmin::text) from job where status = 'SUCCEEDED'").await, 1);
+    assert_eq!(kit.count("select count(distinct xmin::text) from job_success").await, 1);
 }
 
 /// The completion of a job `lost` finds no row, and that of a job `locked` gets no lock.
 const OBSTACLES: &str = "
     create function obstacle() returns trigger language plpgsql as $$
+    declare
+        sql constant text := (select payload ->> 'sql' from job where job_id = old.job_id);
     begin
-        if new.payload ->> 'sql' = 'locked' then raise lock_not_available; end if;
-        return case when new.payload ->> 'sql' <> 'lost' then new end;
+        if sql = 'locked' then raise lock_not_available; end if;
+        return case when sql <> 'lost' then old end;
     end $$;
-    create trigger obstacle before update on job
-        for each row when (new.status = 'SUCCEEDED') execute function obstacle()";
+    create trigger obstacle before delete on outbox for each row execute function obstacle()";
 
 #[testkit::test(OwnSchema)]
 async fn job_that_cannot_be_completed_keeps_its_message_and_its_neighbour_is_done(db: PgPool) {

@@ -45,7 +45,7 @@ async fn transient_failure_waits_and_its_message_waits_as_long(db: PgPool) {
         assert_eq!(state_of(&db, &id).await, JobStatus::Retry, "{act:?}");
         assert_eq!(bench.effects_of(&id).await, 0, "{act:?}");
         let due: f64 = sqlx::query_scalar(
-            "select extract(epoch from next_attempt_at - now())::float8 from job where job_id = $1",
+            "select extract(epoch from next_attempt_at - now())::float8 from jobs where job_id = $1",
         )
         .bind(id.as_str())
         .fetch_one(&db)
@@ -103,7 +103,9 @@ async fn job_that_finds_no_time_is_not_claimed_and_gets_a_new_message_at_once(db
     let id = queued_job(&db).await;
     let tried = queued(&db, &NewJob { max_attempts: 2, ..new_job("tried") }).await;
     put_in_state(&db, &tried, JobStatus::Retry).await;
-    let untouched = row(&db, &tried).await;
+    let state = "select (to_jsonb(job) - '{message_status, sent_at, send_at}'::text[])::text from tailcar_job_detail as job where job_id = $1";
+    let state = || sqlx::query_scalar::<_, String>(state).bind(tried.as_str()).fetch_one(&db);
+    let untouched = state().await.unwrap();
     let bench = Bench::new(&db, &[]).await;
 
     let messages = [("new", body(&id, 0)), ("tried", body(&tried, 0))];
@@ -111,10 +113,8 @@ async fn job_that_finds_no_time_is_not_claimed_and_gets_a_new_message_at_once(db
 
     assert_eq!((kept.len(), bench.prepared().len()), (0, 0));
     assert_eq!(state_of(&db, &id).await, JobStatus::Pending);
-    assert_eq!(row(&db, &tried).await, untouched);
-    let due_again = "select count(*) from outbox_event e join job using (job_id)
-                      where e.status = 'NEW' and send_round = 1
-                        and e.next_attempt_at > job.next_attempt_at and e.next_attempt_at <= now()";
+    assert_eq!(state().await.unwrap(), untouched);
+    let due_again = "select count(*) from outbox where sent_at is null and send_round = 1 and send_at > next_attempt_at and send_at <= now()";
     assert_eq!(testkit::number::whole(&db, due_again).await, 2);
 }
 
@@ -125,7 +125,7 @@ async fn message_that_cannot_be_handed_back_stays_and_comes_back_later_each_time
     let mut event = event(&[("locked", body(&id, 0))]);
     event["Records"][0]["attributes"]["ApproximateReceiveCount"] = "6".into();
     let mut relay = db.begin().await.unwrap();
-    sqlx::query("select from outbox_event for update").execute(&mut *relay).await.unwrap();
+    sqlx::query("select from outbox for update").execute(&mut *relay).await.unwrap();
 
     bench.consume_event(event, Duration::from_secs(4)).await;
 
@@ -299,7 +299,7 @@ async fn payload_beyond_what_json_is_in_rust_is_dead_alone(db: PgPool) {
     let (_, kept) = among_neighbours(&db, &id, Act::PrepareFails).await;
 
     assert!(!kept);
-    let dead = "select dead_reason from job where payload ->> 'item_id' like '1000%'";
+    let dead = "select dead_reason from jobs where payload ->> 'item_id' like '1000%'";
     assert_eq!(sqlx::query_scalar::<_, String>(dead).fetch_one(&db).await.unwrap(), "BAD_PAYLOAD");
 }
 

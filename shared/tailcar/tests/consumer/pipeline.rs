@@ -80,8 +80,8 @@ async fn until(db: &PgPool, query: &str) {
     tokio::time::timeout(Duration::from_mins(1), poll).await.expect(query);
 }
 
-const ALL_TRIED: &str = "select bool_and(status not in ('PENDING', 'CLAIMED')) from job";
-const ALL_DONE: &str = "select bool_and(status = 'SUCCEEDED') from job";
+const ALL_TRIED: &str = "select bool_and(status not in ('PENDING', 'CLAIMED')) from jobs";
+const ALL_DONE: &str = "select bool_and(status = 'SUCCEEDED') from jobs";
 
 #[testkit::test(OwnSchema)]
 async fn each_type_of_a_batch_has_its_own_handler_finish_mode_and_backoff(db: PgPool) {
@@ -96,9 +96,9 @@ async fn each_type_of_a_batch_has_its_own_handler_finish_mode_and_backoff(db: Pg
     let by_transaction =
         sqlx::query_scalar::<_, String>("select string_agg(job_type, ' ') from done group by tx order by 1");
     assert_eq!(by_transaction.fetch_all(&db).await.unwrap(), ["alone", "alone", "shared shared"]);
-    assert_eq!(whole(&db, "select count(*) from job where status = 'SUCCEEDED'").await, 6);
+    assert_eq!(whole(&db, "select count(*) from jobs where status = 'SUCCEEDED'").await, 6);
     assert_eq!(
-        whole(&db, "select count(*) from job where next_attempt_at > now() + interval '5 min'").await,
+        whole(&db, "select count(*) from jobs where next_attempt_at > now() + interval '5 min'").await,
         2
     );
 }
@@ -126,25 +126,25 @@ async fn job_of_an_unknown_type_waits_whatever_its_age_and_one_of_an_unknown_des
         &db,
         "select tailcar_enqueue_job('flaky', jsonb_build_object('age', age), destination => destination)
            from unnest('{work, elsewhere}'::text[]) as destination, unnest('{55 min, 61 min}'::text[]) as age;
-         update job set enqueued_at = now() - (payload ->> 'age')::interval, payload = '{}';
-         update outbox_event e set created_at = enqueued_at, next_attempt_at = enqueued_at from job where job.job_id = e.job_id",
+         update outbox set enqueued_at = now() - (payload ->> 'age')::interval from job where job.job_id = outbox.job_id;
+         update outbox set send_at = enqueued_at;
+         update job set payload = '{}'",
     )
     .await;
 
     mailer()
-        .run_until(&db, until(&db, "select count(*) >= 3 from job where last_error is not null"))
+        .run_until(&db, until(&db, "select count(*) >= 3 from jobs where last_error is not null"))
         .await
         .unwrap();
 
     let states =
-        "select concat_ws(' ', status, attempt_count) from job order by destination, enqueued_at desc";
+        "select concat_ws(' ', status, attempt_count) from jobs order by destination, enqueued_at desc";
     let states = sqlx::query_scalar::<_, String>(states).fetch_all(&db).await.unwrap();
     assert_eq!(states, ["PENDING 0", "DEAD 0", "RETRY 0", "RETRY 0"]);
 
-    execute(&db, "update job set next_attempt_at = now(); update outbox_event set next_attempt_at = now()")
-        .await;
+    execute(&db, "update outbox set next_attempt_at = now(), send_at = now(), hidden_until = null").await;
     let deployed = mailer().handler(external(async |_: &Job<Flaky>| Ok::<_, Failure>(())));
-    deployed.run_until(&db, until(&db, "select bool_or(status = 'SUCCEEDED') from job")).await.unwrap();
+    deployed.run_until(&db, until(&db, "select bool_or(status = 'SUCCEEDED') from jobs")).await.unwrap();
 }
 
 #[testkit::test(OwnSchema)]
@@ -178,7 +178,7 @@ async fn stopping_finishes_the_running_job_and_frees_the_lanes(db: PgPool) {
 
     Pipeline::new().handler(slow).run_until(&db, stop).await.unwrap();
 
-    assert_eq!(whole(&db, "select count(*) from job where status = 'SUCCEEDED'").await, 1);
+    assert_eq!(whole(&db, "select count(*) from jobs where status = 'SUCCEEDED'").await, 1);
     assert_eq!(whole(&db, "select count(lease_token) from lane").await, 0);
 }
 
@@ -190,7 +190,7 @@ async fn outbox_that_a_relay_has_served_is_refused_and_left_alone(db: PgPool) {
     let error = mailer().run_until(&db, until(&db, ALL_TRIED)).await.unwrap_err();
 
     assert!(format!("{error:?}").contains("TAILCAR_TAKE_OVER"), "{error:?}");
-    assert_eq!(whole(&db, "select count(*) from outbox_event where status = 'NEW'").await, 1);
+    assert_eq!(whole(&db, "select count(*) from outbox where sent_at is null").await, 1);
 }
 
 #[testkit::test(OwnSchema)]
@@ -202,7 +202,7 @@ async fn statement_in_the_refusal_clears_the_mark_of_a_worker(db: PgPool) {
     sqlx::raw_sql(sqlx::AssertSqlSafe(refusal.split('`').nth(1).unwrap())).execute(&db).await.unwrap();
 
     mailer().run_until(&db, until(&db, ALL_TRIED)).await.unwrap();
-    assert_eq!(whole(&db, "select sum(attempt_count) from job").await, 1);
+    assert_eq!(whole(&db, "select sum(attempt_count) from jobs").await, 1);
 }
 
 #[testkit::test(OwnSchema)]
@@ -245,12 +245,12 @@ async fn periodic_jobs_run_and_none_before_its_tick(db: PgPool) {
     let pipeline = mailer().every("CRON_TZ=Asia/Seoul * * * * * *", Mail);
 
     pipeline
-        .run_until(&db, until(&db, "select count(*) >= 2 from job where status = 'SUCCEEDED'"))
+        .run_until(&db, until(&db, "select count(*) >= 2 from jobs where status = 'SUCCEEDED'"))
         .await
         .unwrap();
 
     assert_eq!(
-        whole(&db, "select count(*) from job where finished_at < substr(job_key, 6)::timestamptz").await,
+        whole(&db, "select count(*) from jobs where finished_at < substr(job_key, 6)::timestamptz").await,
         0
     );
 }
@@ -275,7 +275,7 @@ async fn test_kit_runs_a_scheduled_job_only_when_it_is_named(db: PgPool) {
     let job = kit.add(Mail.run_at(std::time::SystemTime::now() + DAY)).await;
 
     kit.deliver_all().await;
-    assert_eq!(kit.count("select attempt_count from job").await, 0);
+    assert_eq!(kit.count("select attempt_count from jobs").await, 0);
 
     kit.deliver(&job).await;
     kit.assert_succeeded(&job).await;

@@ -114,8 +114,7 @@ impl Handler for Scripted {
                 corrected(&self.db, window).await;
             }
             Some(Act::ReadsLease) => {
-                let lease =
-                    "select extract(epoch from lease_until - now())::float8 from job where job_id = $1";
+                let lease = "select extract(epoch from lease_until - now())::float8 from tailcar_job_detail where job_id = $1";
                 let lease = sqlx::query_scalar(lease).bind(id.as_str()).fetch_one(&self.db).await?;
                 self.leases.lock().unwrap().push(lease);
             }

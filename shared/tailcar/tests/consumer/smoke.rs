@@ -61,12 +61,12 @@ mod needs_session {
         let end = json!({ "action": "end_smoke", "run": "a", "job_ids": job_ids });
         let unfinished = operator::answer(&operator_db, &end).await.unwrap();
         assert_eq!(unfinished["left"], 5, "the jobs that are late");
-        sqlx::raw_sql("update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now()")
+        sqlx::raw_sql("select tailcar_record_death(outbox, 'DLQ', null) from outbox")
             .execute(&db)
             .await
             .unwrap();
         assert_eq!(operator::answer(&operator_db, &end).await.unwrap()["left"], 0);
-        let rows = "select (select count(*) from artifact) + (select count(*) from outbox_event)";
+        let rows = "select (select count(*) from artifact) + (select count(*) from tailcar_messages)";
         assert_eq!(testkit::number::whole(&db, rows).await, 0);
     }
 }

@@ -16,9 +16,9 @@ use tokio::time::sleep;
 use crate::consumer::calls::{Consumer, MINUTE, jobs};
 use crate::consumer::statements::{execute, outcomes};
 
-const SENT: &str = "update outbox_event set status = 'PUBLISHED', published_at = now()";
-const RENEWED: &str = "select count(*) from outbox_event e join job using (job_id)
-                        where e.status = 'NEW' and send_round = 1 and e.next_attempt_at = job.next_attempt_at";
+const SENT: &str = "update outbox set send_at = null, sent_at = now()";
+const RENEWED: &str =
+    "select count(*) from outbox where sent_at is null and send_round = 1 and send_at = next_attempt_at";
 
 #[testkit::test(OwnSchema)]
 async fn retries_run_side_by_side_as_first_attempts_do(db: PgPool) {
@@ -135,7 +135,7 @@ async fn jobs_that_were_cut_off_together_keep_their_attempts_and_then_run_alone_
     let (crowd, later) = (jobs(&db, 8, 8).await, jobs(&db, 6, 8).await);
     let claimed_at_once = Mutex::new(Vec::new());
     let consumer = Consumer::new(&db, async |_| {
-        let claimed = whole(&db, "select count(*) from job where status = 'CLAIMED'").await;
+        let claimed = whole(&db, "select count(*) from jobs where status = 'CLAIMED'").await;
         claimed_at_once.lock().unwrap().push(claimed);
         if claimed > 2 { pending().await } else { Ok(()) }
     });
@@ -143,12 +143,12 @@ async fn jobs_that_were_cut_off_together_keep_their_attempts_and_then_run_alone_
 
     consumer.consume(&crowd, Duration::from_secs(3)).await.unwrap();
     assert_eq!((outcomes(&db, &crowd).await, most_at_once()), (vec!["RETRY 0".to_owned(); 8], Some(8)));
-    assert_eq!(whole(&db, "select count(*) from job where last_error like '%with other jobs%'").await, 8);
+    assert_eq!(whole(&db, "select count(*) from jobs where last_error like '%with other jobs%'").await, 8);
 
     consumer.consume(&later, MINUTE).await.unwrap();
     assert_eq!(most_at_once(), Some(2));
 
-    execute(&db, "update job set next_attempt_at = now()").await;
+    execute(&db, "update outbox set next_attempt_at = now()").await;
     consumer.consume(&crowd, 10 * MINUTE).await.unwrap();
     assert_eq!((outcomes(&db, &crowd).await, most_at_once()), (vec!["SUCCEEDED 1".to_owned(); 8], Some(1)));
 }

@@ -61,5 +61,5 @@ async fn invocation_under_cargo_lambda_watch_can_only_preview(db: PgPool) {
             assert!(response.unwrap_err().to_string().contains("only dry runs"), "{function:?}");
         }
     }
-    assert_eq!(whole(&db, "select count(*) from job where dead_reason = 'CANCELLED'").await, 0);
+    assert_eq!(whole(&db, "select count(*) from jobs where dead_reason = 'CANCELLED'").await, 0);
 }

@@ -70,7 +70,7 @@ async fn job_that_expires_before_its_late_commit_ends_although_its_group_is_full
     let outbox = with_bookmarks(db, Limit::concurrency(1)).await;
     let mut writer = outbox.db.begin().await.unwrap();
     let expired = "select tailcar_enqueue_in_group('a', 'sync', key => 'a1', max_age => '1 minute');
-                   update job set enqueued_at = now() - interval '1 hour', next_attempt_at = next_attempt_at";
+                   update outbox set enqueued_at = now() - interval '1 hour', next_attempt_at = next_attempt_at";
     sqlx::raw_sql(expired).execute(&mut *writer).await.unwrap();
     outbox.add(&["a2"]).await;
     assert_eq!(outbox.send().await, ["a2"]);

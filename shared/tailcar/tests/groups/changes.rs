@@ -48,7 +48,10 @@ mod long {
         outbox.limit(&[Limit::destination_rate(3, HOUR)]).await;
 
         assert_eq!(outbox.send().await.len(), 3);
-        assert_eq!(outbox.text("select count(ready_at) from job").await, "1196");
+        assert_eq!(
+            outbox.text("select count(*) filter (where is_parked) from tailcar_job_detail").await,
+            "1196"
+        );
     }
 }
 

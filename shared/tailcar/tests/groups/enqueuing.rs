@@ -46,7 +46,7 @@ async fn new_job_is_stored_with_its_group_key_and_time(db: PgPool) {
     tailcar::enqueue_one(&mut connection, &job).await.unwrap();
 
     assert!(matches!(refused, Err(Error::Payload(invalid)) if invalid.id == job.id()));
-    let stored = "select concat_ws(', ', group_name, job_key, extract(year from enqueued_at at time zone 'UTC')) from job";
+    let stored = "select concat_ws(', ', group_name, job_key, extract(year from enqueued_at at time zone 'UTC')) from jobs";
     assert_eq!(Outbox { db }.text(stored).await, "acme, page 1, 2100");
 }
 

@@ -149,7 +149,8 @@ mod long {
 
         admit(&outbox.db, SYNC).await.unwrap();
 
-        let admitted = "select string_agg(job_key, ' ' order by job_key) from job where ready_at is null";
+        let admitted =
+            "select string_agg(job_key, ' ' order by job_key) from tailcar_job_detail where not is_parked";
         assert_eq!(outbox.text(admitted).await, "retry1 third1");
         assert_eq!(outbox.send().await, ["big0", "retry1", "third1"]);
     }

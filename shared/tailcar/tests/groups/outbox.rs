@@ -22,7 +22,7 @@ pub const SYNC: &str = "sync";
 pub const HOUR: Duration = Duration::from_hours(1);
 pub const TABLES: [&str; 8] = [
     "job",
-    "outbox_event",
+    "outbox",
     "tailcar_turn",
     "tailcar_group_note",
     "tailcar_group_look",
@@ -150,8 +150,7 @@ impl Outbox {
         self.admit().await;
         let sent: Vec<_> = self.due_events().await.into_iter().map(|event| event.key).collect();
         outbox::mark_published(&self.db, &sent).await.unwrap();
-        let keys =
-            "select job_key from outbox_event join job using (job_id) where event_id = any($1) order by 1";
+        let keys = "select job_key from job where job_id = any($1) order by 1";
         let ids: Vec<_> = sent.into_iter().map(|key| key.event_id).collect();
         sqlx::query_scalar(keys).bind(ids).fetch_all(&self.db).await.unwrap()
     }
@@ -196,10 +195,9 @@ impl Outbox {
     pub async fn work(&self, jobs: u32) -> i64 {
         let steps = [
             "select tailcar_admit('sync')",
-            "select tailcar_mark_published(array[event_id], array[send_round]),
-                    tailcar_complete(array[(claimed).job_id], array[(claimed).claimed_by], '{1}', '{0}', null)
-               from tailcar_exchange('sync', '{}', '{}', '{}', '{}', '{}', '{}', '{}', 1, '1 hour', true, null, 0)
-              where (claimed).job_id is not null",
+            "select tailcar_complete(array[job_id], array[claimed_by], null)
+               from tailcar_exchange('sync', '{}', '{}', '{}', '{}', '{}', 1, '1 hour', true, null, 0)
+              where answer = 'won'",
         ];
         let (mut db, mut buffers) = (self.db.acquire().await.unwrap(), 0);
         for step in (0..jobs).flat_map(|_| steps) {
@@ -231,7 +229,7 @@ impl Outbox {
 
     /// The job's dead reason, or else its status.
     pub async fn state(&self, key: &str) -> String {
-        self.text(&format!("select coalesce(dead_reason, status) from job where job_key = '{key}'")).await
+        self.text(&format!("select coalesce(dead_reason, status) from jobs where job_key = '{key}'")).await
     }
 
     pub async fn order(&self, key: &str) -> Order {
@@ -240,15 +238,15 @@ impl Outbox {
 
     pub async fn elapse(&self, minutes: u32) {
         let earlier = |table, columns: &str| {
-            let each = columns.split(' ').map(|column| {
-                format!("{column} = coalesce(nullif({column}, tailcar_parked()) - interval '{minutes} min', {column})")
-            });
+            let each =
+                columns.split(' ').map(|column| format!("{column} = {column} - interval '{minutes} min'"));
             format!("update {table} set {};", each.collect::<Vec<_>>().join(", "))
         };
         let updates = [
-            earlier("job", "next_attempt_at ready_at enqueued_at lease_until last_requeued_at finished_at dismissed_at"),
-            earlier("outbox_event", "next_attempt_at created_at published_at"),
-            earlier("lane", "paused_until"),
+            earlier("outbox", "next_attempt_at enqueued_at lease_until last_requeued_at send_at sent_at hidden_until"),
+            earlier("job_success", "enqueued_at finished_at sent_at"),
+            earlier("job_death", "enqueued_at finished_at dismissed_at sent_at"),
+            earlier("lane", "paused_at paused_until"),
             earlier("tailcar_turn", "enqueued_at wake_at admitted_at counted_at group_counted_at"),
             earlier("tailcar_group_note", "noted_at counted_at group_counted_at wake_at"),
             earlier("tailcar_bookmark", "wakes_from looks_from counts_from events_from unstarted_from"),
@@ -291,7 +289,7 @@ impl Outbox {
     pub async fn assert_tidy(&self) {
         self.admit().await;
         let rows = "select (select count(*) from tailcar_turn) + (select count(*) from tailcar_group_note)
-                           + (select count(*) from outbox_event where next_attempt_at = tailcar_parked())";
+                           + (select count(*) from outbox where is_parked)";
         assert_eq!(self.text(rows).await, "0");
     }
 }

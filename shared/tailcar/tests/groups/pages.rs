@@ -190,9 +190,7 @@ async fn list_of_a_group_has_its_jobs_in_order_behind_any_number_of_others(db: P
     }
     outbox.send().await;
     outbox.kill("b1").await;
-    let without_group = "insert into job (job_id, job_type, destination, max_attempts, payload)
-                         select encode(sha256(n::text::bytea), 'hex'), 'mail', 'mail', 8, '{}' from generate_series(1, 5000) as n";
-    outbox.execute(without_group).await;
+    testkit::outbox::fill(&outbox.db, "mail", "without a group", 5_000, "{}").await.unwrap();
 
     let list: Value = serde_json::from_str(&get(&outbox, "/v1/pipeline/jobs?group=b").await).unwrap();
 
@@ -236,8 +234,11 @@ async fn group_that_stays_paused_is_a_problem_although_others_succeed(db: PgPool
 async fn job_behind_one_that_is_locked_before_its_turn_names_the_lock(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2"]).await;
     outbox.elapse(16).await;
-    let holder =
-        outbox.db.begin_with("begin; select from job where job_key = 'a1' for update").await.unwrap();
+    let holder = outbox
+        .db
+        .begin_with("begin; select from job join outbox using (job_id) where job_key = 'a1' for update")
+        .await
+        .unwrap();
     outbox.add(&["b1"]).await;
     outbox.drain().await;
 

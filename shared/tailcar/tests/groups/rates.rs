@@ -85,7 +85,7 @@ async fn job_without_a_group_that_commits_between_admission_and_read_is_held_bac
     let read = outbox.due_events().await;
     let ids: Vec<_> = read.iter().map(|event| event.key.event_id.as_str()).collect();
 
-    assert_eq!(hold_back(&outbox.db, &ids).await.unwrap(), [format!("sync:{}:0", job("2").id())]);
+    assert_eq!(hold_back(&outbox.db, &ids).await.unwrap(), [job("2").id().to_string()]);
     assert_eq!(outbox.send().await, ["1"]);
 }
 
@@ -101,12 +101,15 @@ async fn relay_that_lingers_keeps_back_half_of_a_quota_but_nothing_of_a_short_ra
 
         tokio::select! {
             _ = relay.run(HOUR) => {}
-            () = outbox.until("select count(published_at) > 0 from outbox_event") => {}
+            () = outbox.until("select count(sent_at) > 0 from outbox") => {}
         }
         outbox.execute("update lane set watched_until = now()").await;
         outbox.send_all().await;
 
-        assert_eq!(outbox.text("select count(published_at) from outbox_event").await, sent.to_string());
+        assert_eq!(
+            outbox.text("select count(*) from jobs where message_status = 'PUBLISHED'").await,
+            sent.to_string()
+        );
     }
 }
 
@@ -119,7 +122,7 @@ async fn relay_that_does_not_linger_sends_all_that_the_rate_allows(db: PgPool) {
     let relay = Relay::new(outbox.db.clone(), testkit::Queues::default(), settings);
     let sent = async || {
         relay.run(Duration::from_mins(1)).await.unwrap();
-        outbox.text("select count(published_at) from outbox_event").await
+        outbox.text("select count(*) from jobs where message_status = 'PUBLISHED'").await
     };
     assert_eq!(sent().await, "100");
 

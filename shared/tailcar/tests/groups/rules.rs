@@ -39,7 +39,7 @@ async fn message_for_a_job_without_its_turn_starts_nothing_and_costs_no_attempt(
     assert_eq!(outbox.ask("a2").await.answer, Answer::InOutbox);
 
     assert_eq!(outbox.send().await, NONE);
-    assert_eq!(outbox.text("select sum(attempt_count) from job").await, "0");
+    assert_eq!(outbox.text("select sum(attempt_count) from jobs").await, "0");
 }
 
 #[testkit::test(OwnSchema)]
@@ -238,7 +238,7 @@ async fn handler_pauses_its_own_group_for_as_long_as_its_job_waits(db: PgPool) {
     assert_eq!(outbox.drain().await, ["b2"]);
     outbox.elapse(61).await;
     assert_eq!(outbox.drain().await, ["a1", "a2", "a3"]);
-    assert_eq!(outbox.text("select max(attempt_count) from job").await, "1");
+    assert_eq!(outbox.text("select max(attempt_count) from jobs").await, "1");
 }
 
 #[testkit::test(OwnSchema)]

@@ -166,10 +166,10 @@ async fn parked_job_expires_on_time_without_a_message_and_retention_removes_it(d
     assert_eq!(outbox.send().await, NONE);
 
     assert_eq!(outbox.state("i1").await, "EXPIRED");
-    assert_eq!(outbox.text("select max(kept_ordering_key) from job").await, "acme");
+    assert_eq!(outbox.text("select max(ordering_key) from job").await, "acme");
     outbox.succeed("a1").await;
     dismiss(&outbox.db, &outbox.order("i1").await).await.unwrap();
-    assert_eq!(janitor::remove_jobs(&outbox.db, Duration::ZERO, 10).await.unwrap().jobs, 2);
+    assert_eq!(janitor::remove_jobs(&outbox.db, Duration::ZERO, 10).await.unwrap(), 2);
     outbox.assert_tidy().await;
 }
 
@@ -180,7 +180,7 @@ async fn paused_destination_admits_nothing_and_no_repair_sends_a_parked_job(db: 
         LaneOrder { destination: SYNC.to_owned(), who: "on call".to_owned(), why: "outage".to_owned() };
     lane::pause(&outbox.db, &order, Some(100 * HOUR)).await.unwrap();
     outbox.admit().await;
-    assert_eq!(outbox.text("select count(ready_at) from job").await, "2");
+    assert_eq!(outbox.text("select count(*) filter (where is_parked) from tailcar_job_detail").await, "2");
     lane::resume(&outbox.db, &order).await.unwrap();
     assert_eq!(outbox.drain().await, ["a1"]);
 
@@ -194,9 +194,9 @@ async fn paused_destination_admits_nothing_and_no_repair_sends_a_parked_job(db: 
 }
 
 #[testkit::test(OwnSchema)]
-async fn job_whose_event_was_deleted_still_gets_its_turn(db: PgPool) {
+async fn job_whose_message_was_lost_keeps_its_turn(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1"]).await;
-    outbox.execute("delete from outbox_event").await;
+    assert_eq!(outbox.send().await, ["a1"]);
     outbox.add(&["a2"]).await;
     assert_eq!(outbox.send().await, NONE);
 

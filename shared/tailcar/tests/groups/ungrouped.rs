@@ -35,7 +35,7 @@ async fn handler_sees_no_group_and_a_repeat_is_known(db: PgPool) {
     outbox.add(&["1"]).await;
 
     let claim = "select concat(action, current_setting('tailcar.job')::json ->> 'group')
-                   from outbox_event, tailcar_claim('sync', body, '1 minute')";
+                   from job, tailcar_claim('sync', tailcar_message(1, 'sync', job.job_id, 0), '1 minute')";
     assert_eq!(outbox.text(claim).await, "RUN");
 }
 

@@ -49,7 +49,7 @@ async fn failure_job_runs_for_a_blocked_group_a_parked_job_that_expires_a_tick_a
 
     let seen =
         "select string_agg(distinct concat_ws(' ', job_type, group_name, left(job_key, 4), reason), ', ')
-                  from death join job using (job_id) where reason = dead_reason";
+                  from death join tailcar_job_detail using (job_id) where reason = dead_reason";
     let all =
         "call acme EXPIRED, call acme bloc REFUSED, once ATTEMPTS_EXHAUSTED, once cron ATTEMPTS_EXHAUSTED";
     let is_complete = async || {
@@ -58,7 +58,7 @@ async fn failure_job_runs_for_a_blocked_group_a_parked_job_that_expires_a_tick_a
     };
     until(is_complete).await;
     worker.stop().await;
-    assert_eq!(text(&db, "select count(dead_reason) = count(death) from job").await, "true");
+    assert_eq!(text(&db, "select count(dead_reason) = count(death) from tailcar_job_detail").await, "true");
     assert_eq!(text(&db, "select count(*) = count(distinct job_id) from death").await, "true");
 }
 
@@ -78,8 +78,7 @@ async fn worker_with_a_cycle_of_failure_jobs_does_not_start_and_names_the_line(d
 async fn job_that_nobody_claims_expires_and_its_failure_job_runs(db: PgPool) {
     execute(&db, "create table death (job_id text, reason text)").await;
     let snoozed = "select tailcar_enqueue_job('call', destination => 'calls', max_age => '1 s');
-                   update job set next_attempt_at = now() + '1 day';
-                   update outbox_event set next_attempt_at = now() + '1 day'";
+                   update outbox set next_attempt_at = now() + '1 day', send_at = now() + '1 day'";
     execute(&db, snoozed).await;
 
     let worker = Running::spawn(Worker::new(pool(&db, 4), pipeline).lease(Duration::from_secs(3)));

@@ -23,7 +23,7 @@ pub const LEASE: Duration = Duration::from_secs(1);
 /// How often a single worker polls each second, for a minute after it has had a job.
 pub const POLLS_AFTER_A_JOB: u64 = 25;
 pub const PATIENCE: Duration = Duration::from_mins(1);
-pub const ALL_DONE: &str = "select bool_and(status = 'SUCCEEDED') from job";
+pub const ALL_DONE: &str = "select bool_and(status = 'SUCCEEDED') from jobs";
 
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Call {}
@@ -193,6 +193,10 @@ pub fn sleepers(count: u32) -> String {
 
 /// Waits until the only job has been held for more than three leases.
 pub async fn until_three_leases_have_passed(db: &PgPool) {
-    let first = text(db, "select lease_until from job").await;
-    until_true(db, &format!("select lease_until > timestamptz '{first}' + interval '3 s' from job")).await;
+    let first = text(db, "select lease_until from tailcar_job_detail").await;
+    until_true(
+        db,
+        &format!("select lease_until > timestamptz '{first}' + interval '3 s' from tailcar_job_detail"),
+    )
+    .await;
 }

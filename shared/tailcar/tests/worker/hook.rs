@@ -69,7 +69,7 @@ async fn hook_surrounds_its_own_job_sees_how_it_ends_and_changes_nothing_in_a_wo
                 Watch { trace: job.trace_header().unwrap().to_owned(), ends: Arc::clone(&ends) }
             })
         };
-        let finished = until_true(&db, "select count(finished_at) = count(*) from job");
+        let finished = until_true(&db, "select count(finished_at) = count(*) from jobs");
 
         if is_worker {
             Worker::new(pool(&db, 8), jobs).run_until(finished).await.unwrap();
@@ -77,7 +77,10 @@ async fn hook_surrounds_its_own_job_sees_how_it_ends_and_changes_nothing_in_a_wo
             Box::pin(jobs().run_until(&pool(&db, 8), finished)).await.unwrap();
         }
 
-        assert_eq!(text(&db, "select trace_header from job where status = 'SUCCEEDED'").await, "hook panics");
+        assert_eq!(
+            text(&db, "select trace_header from tailcar_job_detail where status = 'SUCCEEDED'").await,
+            "hook panics"
+        );
         let mut seen = seen.lock().unwrap();
         seen.sort();
         assert!(

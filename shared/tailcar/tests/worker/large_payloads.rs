@@ -15,8 +15,9 @@ async fn large_jobs_beyond_the_bytes_stay_unclaimed_and_hold_up_no_small_job(db:
     add(&db, Call {}, 1).await;
     service.until_called(18).await;
 
-    let claimed = "select count(payload_bytes) || ' of ' || count(*) from job where status = 'CLAIMED'";
-    until_true(&db, "select status = 'CLAIMED' from job where payload_bytes is null").await;
+    let claimed =
+        "select count(payload_bytes) || ' of ' || count(*) from tailcar_job_detail where status = 'CLAIMED'";
+    until_true(&db, "select status = 'CLAIMED' from tailcar_job_detail where payload_bytes is null").await;
     assert_eq!(text(&db, claimed).await, "17 of 18");
     service.answer();
     until_true(&db, ALL_DONE).await;

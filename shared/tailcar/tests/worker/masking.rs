@@ -39,11 +39,11 @@ async fn check(db: &PgPool) {
         toml::from_str(include_str!("../../../../tests/masking.toml")).unwrap();
     let jobs = cases.values().flat_map(|case| (0..3).map(|how| Failing { error: case.error.clone(), how }));
     tailcar::enqueue_all(&mut db.acquire().await.unwrap(), jobs).await.unwrap();
-    until_true(db, "select bool_and(status = 'DEAD') from job").await;
+    until_true(db, "select bool_and(status = 'DEAD') from jobs").await;
 
     for (name, Case { error, masked }) in &cases {
         let masked = masked.as_ref().unwrap_or(error);
-        let stored = sqlx::query_as("select job_id, last_error from job where payload ->> 'error' = $1");
+        let stored = sqlx::query_as("select job_id, last_error from jobs where payload ->> 'error' = $1");
         let stored: Vec<(String, String)> = stored.bind(error).fetch_all(db).await.unwrap();
         assert_eq!(stored.len(), 3, "{name}");
         for (id, stored) in stored {

@@ -124,7 +124,7 @@ async fn wait_behind_a_group_counts_for_a_received_message_and_for_no_other_job(
     }
     service.until_called(2).await;
 
-    execute(&db, "update job set enqueued_at = now() - interval '2 h' where status = 'PENDING'").await;
+    execute(&db, "update outbox set enqueued_at = now() - interval '2 h' where status = 'PENDING'").await;
 
     let alarm = Gauges::read(&db, Vec::new(), BTreeMap::new()).await.unwrap();
     assert_eq!(alarm.received_waits.into_keys().collect::<Vec<_>>(), ["placed"]);

@@ -67,7 +67,7 @@ async fn settings_and_pipelines_that_cannot_work_are_refused_before_anything_is_
         assert!(error.contains(said), "{error}");
     }
     assert_eq!(
-        text(&db, "select status || (select count(*) from tailcar_runner) from job").await,
+        text(&db, "select status || (select count(*) from tailcar_runner) from jobs").await,
         "PENDING0"
     );
 }
@@ -105,7 +105,7 @@ mod needs_session {
 
         let worker = Running::spawn(worker());
         let worked =
-            "select exists (select from job where status = 'SUCCEEDED') and exists (table tailcar_job_type)";
+            "select exists (select from jobs where status = 'SUCCEEDED') and exists (table tailcar_job_type)";
         until_true(&db, worked).await;
         worker.stop().await;
     }

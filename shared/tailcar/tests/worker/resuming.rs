@@ -49,5 +49,5 @@ async fn long_job_resumes_after_a_deploy_and_repeats_no_page(db: PgPool) {
     worker().run_until(until_true(&db, ALL_DONE)).await.unwrap();
 
     assert_eq!(text(&db, "select array_agg(number order by number) from page").await, "{0,1,2}");
-    assert_eq!(text(&db, "select attempt_count from job").await, "1");
+    assert_eq!(text(&db, "select attempt_count from jobs").await, "1");
 }

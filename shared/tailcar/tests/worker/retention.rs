@@ -12,8 +12,8 @@ const IN_FORCE: &str = "select extract(day from justify_hours(retention)) from t
 async fn kept_by(db: &PgPool, worker: Worker) -> String {
     let history = "delete from job;
                    select tailcar_enqueue_job('call', key => days) from unnest(array['40 days', '400 days']) as days;
-                   delete from outbox_event;
-                   update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() - job_key::interval";
+                   with ended as (delete from outbox returning (tailcar_success_of(outbox, null)).*) insert into job_success table ended;
+                   update job_success set finished_at = now() - job_key::interval from job where job.job_id = job_success.job_id";
     execute(db, history).await;
     let worker = Running::spawn(worker);
     until_true(db, "select count(*) < 2 from job").await;

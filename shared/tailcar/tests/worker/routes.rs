@@ -11,7 +11,7 @@ const KEY: &str = "0123456789abcdef0123456789abcdef";
 async fn metrics_have_dead_jobs_and_the_oldest_age_of_each_destination_whatever_its_name(db: PgPool) {
     add(&db, Call {}, 2).await;
     execute(&db, r#"select tailcar_enqueue_job(E'a"b\\c\nd')"#).await;
-    execute(&db, "update job set enqueued_at = now() - interval '1000 s'").await;
+    execute(&db, "update outbox set enqueued_at = now() - interval '1000 s'").await;
     let pipeline = || Pipeline::new().external(async |_: Job<Call>| Err(Failure::permanent("NO", "no")));
     let worker = Running::spawn(Worker::new(pool(&db, 3), pipeline));
     let dead = r#"tailcar_worker_attempts_total{destination="calls",outcome="dead"} 2"#;
@@ -45,7 +45,7 @@ async fn merged_router_leaves_the_services_own_paths_and_fallback_alone(db: PgPo
 #[testkit::test(OwnSchema)]
 async fn every_link_of_a_nested_console_leads_to_one_of_its_pages(db: PgPool) {
     add(&db, Call {}, 2).await;
-    execute(&db, "update job set status = 'DEAD', dead_reason = 'NO', finished_at = now() where job_id = (select min(job_id) from job)").await;
+    execute(&db, "select tailcar_record_death(outbox, 'NO', null) from outbox where job_id = (select min(job_id) from job)").await;
     let service = Router::new().nest("/admin/jobs", logged_in(Service::quick().worker(&db).router()));
     let mut pages = vec!["/admin/jobs/pipeline".to_owned()];
 

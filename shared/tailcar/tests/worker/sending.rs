@@ -9,7 +9,7 @@ use tailcar::relay::{Relay, Settings};
 
 use super::fixtures::*;
 
-const ALL_SENT: &str = "select bool_and(status = 'PUBLISHED') from outbox_event";
+const ALL_SENT: &str = "select bool_and(status = 'PUBLISHED') from integration_event";
 
 struct Queue {
     sqs: aws_sdk_sqs::Client,
@@ -97,9 +97,9 @@ async fn workers_and_a_stack_send_each_event_once_and_in_the_order_of_its_key(db
 async fn worker_that_sends_is_not_taken_for_a_stack_and_nobody_buries_the_events_of_the_other(db: PgPool) {
     let (queue, of_stack) = (Queue::new("").await, Queue::new("").await);
     execute(&db, "select tailcar_publish(name, 'x') from unnest(array['audit', 'stack']) as name").await;
-    execute(&db, "update outbox_event set created_at = now() - interval '1 day', next_attempt_at = now() - interval '1 day'").await;
+    execute(&db, "update integration_event set created_at = now() - interval '1 day', next_attempt_at = now() - interval '1 day'").await;
     let statuses =
-        "select string_agg(destination || ' ' || status, ', ' order by sequence) from outbox_event";
+        "select string_agg(destination || ' ' || status, ', ' order by sequence) from integration_event";
 
     let worker = sender(&db, "audit", &queue);
     until_true(&db, &format!("{ALL_SENT} where destination = 'audit'")).await;
@@ -130,7 +130,7 @@ async fn event_that_can_never_be_sent_dies_and_does_not_block_its_key(db: PgPool
 
     until_true(&db, &format!("{ALL_SENT} where body = 'next'")).await;
     worker.stop().await;
-    assert_eq!(text(&db, "select (job_type, dead_reason) from job").await, "(tailcar-event,UNSENDABLE)");
+    assert_eq!(text(&db, "select (job_type, dead_reason) from jobs").await, "(tailcar-event,UNSENDABLE)");
     assert_eq!(queue.bodies().await, ["next"]);
 }
 
@@ -164,7 +164,7 @@ async fn queue_that_is_missing_or_locked_holds_up_no_other_queue_and_no_job(db: 
     until_true(&db, &format!("{ALL_SENT} where destination = 'locked'")).await;
     worker.stop().await;
     assert_eq!(queue.bodies().await, ["audit", "locked"]);
-    assert_eq!(text(&db, "select status from outbox_event where destination = 'gone'").await, "NEW");
+    assert_eq!(text(&db, "select status from integration_event where destination = 'gone'").await, "NEW");
 }
 
 #[testkit::test(OwnSchema)]
@@ -194,7 +194,7 @@ async fn local_run_logs_an_event_and_leaves_it_for_a_worker(db: PgPool) {
             // The relay would bury an event of this age if it took the queue for an unknown one.
             execute(
                 &db,
-                "update outbox_event set next_attempt_at = now() - interval '2 h' where job_id is null",
+                "update integration_event set next_attempt_at = now() - interval '2 h' where job_id is null",
             )
             .await;
         }
@@ -206,7 +206,7 @@ async fn local_run_logs_an_event_and_leaves_it_for_a_worker(db: PgPool) {
 
     assert_eq!(log.records_with(&["first of a local run"]).len(), 1);
     assert_eq!(
-        text(&db, "select string_agg(status, ' ') from outbox_event where destination = 'audit'").await,
+        text(&db, "select string_agg(status, ' ') from integration_event where destination = 'audit'").await,
         "NEW NEW"
     );
 }

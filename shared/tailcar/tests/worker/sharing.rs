@@ -29,17 +29,17 @@ async fn each_worker_takes_only_what_it_can_start_and_a_full_destination_delays_
     services[1].until_called(3).await;
 
     add(&db, Row {}, 1).await;
-    until_true(&db, "select status = 'SUCCEEDED' from job where job_type = 'row'").await;
+    until_true(&db, "select status = 'SUCCEEDED' from jobs where job_type = 'row'").await;
 
     assert_eq!(services.each_ref().map(|service| service.calls()), [2, 3]);
-    assert_eq!(text(&db, "select count(*) from outbox_event where send_round = 0").await, "15");
+    assert_eq!(text(&db, "select count(*) from outbox where send_round = 0").await, "15");
     for service in &services {
         service.answer();
     }
     until_true(&db, ALL_DONE).await;
     futures::future::join_all(workers.into_iter().map(Running::stop)).await;
     assert_eq!(services[0].calls() + services[1].calls(), 20);
-    assert_eq!(text(&db, "select bool_and(status = 'PUBLISHED') from outbox_event").await, "true");
+    assert_eq!(text(&db, "select count(*) from outbox").await, "0");
 }
 
 #[testkit::test(OwnSchema)]
@@ -51,7 +51,7 @@ async fn transactions_leave_half_of_the_pool_to_the_service(db: PgPool) {
         || Pipeline::new().transaction(async move |_: &mut PgConnection, _: Job<Row>| slow.call().await);
     let worker = Running::spawn(Worker::new(shared.clone(), pipeline));
     service.until_called(2).await;
-    until_true(&db, "select count(*) = 2 from job where status = 'CLAIMED'").await;
+    until_true(&db, "select count(*) = 2 from jobs where status = 'CLAIMED'").await;
 
     drop((shared.acquire().await.unwrap(), shared.acquire().await.unwrap()));
 
@@ -83,9 +83,14 @@ async fn retry_waits_in_the_outbox_so_that_any_worker_can_take_it(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn worker_schedules_repairs_cleans_up_and_tells_the_database_its_types(db: PgPool) {
     add(&db, Call {}, 1).await;
-    execute(&db, "update job set status = 'SUCCEEDED', attempt_count = 1, job_key = 'old', finished_at = now() - interval '3 days'").await;
+    testkit::jobs::succeed_where(&db, "true").await;
+    execute(
+        &db,
+        "update job set job_key = 'old'; update job_success set finished_at = now() - interval '3 days'",
+    )
+    .await;
     execute(&db, "select tailcar_enqueue_job('call', key => 'lost', destination => 'calls')").await;
-    execute(&db, "update outbox_event set status = 'PUBLISHED', published_at = now()").await;
+    execute(&db, "update outbox set send_at = null, sent_at = now()").await;
     let calls = Service::quick().pipeline();
     let worker = Worker::new(pool(&db, 3), || calls().every("* * * * * *", Call {}));
     let worker = Running::spawn(worker.lease(LEASE).retention(Duration::from_hours(48)));
@@ -94,7 +99,7 @@ async fn worker_schedules_repairs_cleans_up_and_tells_the_database_its_types(db:
     execute(&db, "select tailcar_enqueue_job('call', key => 'sql')").await;
 
     let done = "select string_agg(distinct left(job_key, 4), ' ' order by left(job_key, 4)) = 'cron lost sql'
-                  from job where status = 'SUCCEEDED'";
+                  from jobs where status = 'SUCCEEDED'";
     until_true(&db, done).await;
     worker.stop().await;
 }
@@ -112,8 +117,8 @@ async fn paused_destination_starts_nothing_and_an_integration_event_is_never_mar
 
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
-    assert_eq!(text(&db, &format!("select finished_at > '{end}' from job")).await, "true");
-    assert_eq!(text(&db, "select status || send_round from outbox_event where job_id is null").await, "NEW0");
+    assert_eq!(text(&db, &format!("select finished_at > '{end}' from jobs")).await, "true");
+    assert_eq!(text(&db, "select status || send_round from integration_event").await, "NEW0");
 }
 
 #[testkit::test(OwnSchema)]
@@ -130,10 +135,10 @@ async fn wait_for_a_pool_that_the_worker_has_given_its_handler_uses_no_attempt(d
     };
     let worker = Running::spawn(Worker::new(pool(&db, 8), jobs));
 
-    until_true(&db, "select last_error is not null from job").await;
+    until_true(&db, "select last_error is not null from jobs").await;
 
     worker.stop().await;
-    assert_eq!(text(&db, "select attempt_count from job").await, "0");
+    assert_eq!(text(&db, "select attempt_count from jobs").await, "0");
 }
 
 #[testkit::test(OwnSchema)]
@@ -142,11 +147,11 @@ async fn worker_runs_only_its_destinations_but_keeps_the_schedules_of_all(db: Pg
     let calls = service.pipeline();
     let jobs = || calls().external(|_: Job<Row>| ready(anyhow::Ok(()))).every("* * * * * *", Call {});
     let worker = Running::spawn(Worker::new(pool(&db, 3), jobs).destinations(["rows"]));
-    until_true(&db, "select count(*) > 1 from job where next_attempt_at < now()").await;
+    until_true(&db, "select count(*) > 1 from jobs where next_attempt_at < now()").await;
 
     add(&db, Row {}, 1).await;
 
-    until_true(&db, "select status = 'SUCCEEDED' from job where job_type = 'row'").await;
+    until_true(&db, "select status = 'SUCCEEDED' from jobs where job_type = 'row'").await;
     worker.stop().await;
     assert_eq!(service.calls(), 0);
 }

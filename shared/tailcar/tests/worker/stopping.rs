@@ -18,7 +18,7 @@ async fn running_job_is_finished_and_no_other_is_begun(db: PgPool) {
 
     task.await.unwrap().unwrap();
     assert_eq!(
-        text(&db, "select string_agg(status, ' ' order by status) from job").await,
+        text(&db, "select string_agg(status, ' ' order by status) from jobs").await,
         "PENDING PENDING SUCCEEDED"
     );
     assert_eq!(get(&router, "/pipeline/health").await, "503 stopped");
@@ -42,7 +42,7 @@ async fn job_that_outlasts_the_grace_time_is_given_back_without_its_rows_and_kee
 
     old.stop().await;
 
-    assert_eq!(text(&db, "select status || attempt_count from job").await, "RETRY0");
+    assert_eq!(text(&db, "select status || attempt_count from jobs").await, "RETRY0");
     let new = worker(Service::quick());
     until_true(&db, ALL_DONE).await;
     new.stop().await;
@@ -78,8 +78,7 @@ async fn call_that_is_stopped_never_starts_again_if_it_has_one_attempt(db: PgPoo
 
     worker.stop().await;
 
-    let ends =
-        "select string_agg(concat_ws(' ', job_type, status, attempt_count), ', ' order by job_type) from job";
+    let ends = "select string_agg(concat_ws(' ', job_type, status, attempt_count), ', ' order by job_type) from jobs";
     assert_eq!(text(&db, ends).await, "call RETRY 0, once DEAD 1");
 }
 

@@ -92,7 +92,7 @@ async fn cancellation_and_shutdown_each_stop_a_thread_and_a_shutdown_costs_no_at
     worker.stop().await;
 
     assert_eq!(
-        text(&db, "select status || attempt_count from job where finished_at is null").await,
+        text(&db, "select status || attempt_count from jobs where finished_at is null").await,
         "RETRY0"
     );
 }
@@ -137,13 +137,14 @@ async fn hung_handler_dies_at_the_default_timeout_and_frees_its_slot_unless_its_
         Running::spawn(Worker::new(pool(&db, 4), jobs).concurrency("calls", 1).default_timeout(BRIEF));
 
     slow.until_called(1).await;
-    until_true(&db, "select count(*) = 3 from job where dead_reason = 'TIMEOUT' and attempt_count = 1").await;
+    until_true(&db, "select count(*) = 3 from jobs where dead_reason = 'TIMEOUT' and attempt_count = 1")
+        .await;
     slow.answer();
-    until_true(&db, "select status = 'SUCCEEDED' and attempt_count = 1 from job where job_type = 'long'")
+    until_true(&db, "select status = 'SUCCEEDED' and attempt_count = 1 from jobs where job_type = 'long'")
         .await;
     worker.stop().await;
 
-    let error = text(&db, "select distinct last_error from job where status = 'DEAD'").await;
+    let error = text(&db, "select distinct last_error from jobs where status = 'DEAD'").await;
     assert!(error.contains("default timeout of 200ms: state a timeout"), "{error}");
 }
 
@@ -163,7 +164,7 @@ async fn handler_that_leaves_its_loop_at_a_shutdown_commits_nothing_and_keeps_it
 
     worker.run_until(service.until_called(1)).await.unwrap();
 
-    assert_eq!(text(&db, "select status || attempt_count from job").await, "RETRY0");
+    assert_eq!(text(&db, "select status || attempt_count from jobs").await, "RETRY0");
     assert_eq!(text(&db, "select count(*) from exported").await, "0");
 }
 
@@ -179,7 +180,7 @@ async fn late_handler_succeeds_unless_it_has_seen_its_stop_signal_in_a_worker_or
     for is_worker in [false, true] {
         execute(&db, "delete from job; select tailcar_enqueue_job('once', '{}', unnest(array['complete', 'gives up']))").await;
         let jobs = move || Pipeline::new().external(late).timeout("once", BRIEF);
-        let finished = until_true(&db, "select bool_and(finished_at is not null) from job");
+        let finished = until_true(&db, "select bool_and(finished_at is not null) from jobs");
 
         if is_worker {
             Worker::new(pool(&db, 4), jobs).run_until(finished).await.unwrap();
@@ -187,7 +188,7 @@ async fn late_handler_succeeds_unless_it_has_seen_its_stop_signal_in_a_worker_or
             Box::pin(jobs().run_until(&pool(&db, 4), finished)).await.unwrap();
         }
 
-        let ends = "select string_agg(concat_ws(' ', status, last_error), ', ' order by job_key) from job";
+        let ends = "select string_agg(concat_ws(' ', status, last_error), ', ' order by job_key) from jobs";
         assert_eq!(text(&db, ends).await, format!("SUCCEEDED, DEAD {ERROR}"));
     }
 }

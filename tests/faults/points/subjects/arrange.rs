@@ -39,7 +39,7 @@ impl Subjects<'_> {
             }
             Case::RelayWithBadEvents => {
                 self.commit(&["succeed", "succeed"]).await?;
-                self.run("update outbox_event set body = '' where status = 'NEW' and sequence % 2 = 0").await
+                self.run(r"update outbox set job_type = job_type || U&'\FFFF' where sent_at is null and sequence % 2 = 0").await
             }
             Case::RelayForOthers | Case::RelayOnDemand => self.publish_with_a_bad_one().await,
             Case::RelayAdmitting => self.commit_under_a_rate().await,
@@ -58,7 +58,7 @@ impl Subjects<'_> {
             Case::ConsumerFallingBack => self.send(functions, &["apply-fails"; 2]).await,
             Case::ConsumerOfSuspects => {
                 self.commit(&["succeed", "fail-once"]).await?;
-                self.run("update job set attempt_count = max_attempts - 1, status = 'RETRY' where status = 'PENDING'")
+                self.run("update outbox set attempt_count = max_attempts - 1, status = 'RETRY' where status = 'PENDING'")
                     .await?;
                 functions.relay().await.map(drop)
             }
@@ -93,7 +93,7 @@ impl Subjects<'_> {
             Case::Cancel | Case::Canceller | Case::RunNow => self.schedule().await,
             Case::Rescheduler => {
                 self.send(functions, &["succeed"]).await?;
-                self.run("update job set status = 'RETRY', next_attempt_at = now() + interval '1 year' where status = 'PENDING'").await
+                self.run("update outbox set status = 'RETRY', next_attempt_at = now() + interval '1 year' where status = 'PENDING'").await
             }
             Case::Pause | Case::Resume => self.send_before_pause(functions).await,
             Case::Scheduler | Case::SchedulerWaking => self.miss_ticks().await,
@@ -109,7 +109,8 @@ impl Subjects<'_> {
     async fn lose_messages(&self, functions: &mut Functions<'_>) -> Result<()> {
         let watched = format!("{}-{}", subject::WATCHED.name, self.round);
         subject::commit(&self.world.db, &[subject::job(&watched, 0, "refuse")]).await?;
-        self.run("update job set max_age = '1 ms' where status = 'PENDING' and payload ->> 'behave' = 'refuse' and death is null")
+        self.run("update outbox set max_age = '1 ms' from job \
+              where job.job_id = outbox.job_id and status = 'PENDING' and payload ->> 'behave' = 'refuse' and death is null")
             .await?;
         self.send(functions, &["succeed", "succeed"]).await?;
         self.world.queue(subject::DESTINATION).purge().await?;
@@ -135,8 +136,8 @@ impl Subjects<'_> {
             .map(|(number, behave)| subject::job(&name, number, behave));
         subject::commit(&self.world.db, &jobs).await?;
         self.run(
-            "update job set status = 'RETRY', attempt_count = max_attempts - 2 + (payload -> 'number')::integer \
-              where status = 'PENDING' and payload ->> 'behave' = 'fail' and death is null",
+            "update outbox set status = 'RETRY', attempt_count = max_attempts - 2 + (payload -> 'number')::integer from job \
+              where job.job_id = outbox.job_id and status = 'PENDING' and payload ->> 'behave' = 'fail' and death is null",
         )
         .await
     }
@@ -158,7 +159,10 @@ impl Subjects<'_> {
     /// So that a relay keeps its lane.
     async fn commit_a_trickle(&self) -> Result<()> {
         self.commit(&["succeed"; 40]).await?;
-        self.run("update outbox_event set next_attempt_at = now() + sequence % 40 * interval '0.5 s' where status = 'NEW'").await
+        self.run(
+            "update outbox set send_at = now() + sequence % 40 * interval '0.5 s' where send_at is not null",
+        )
+        .await
     }
 
     async fn commit_under_a_rate(&self) -> Result<()> {
@@ -181,7 +185,7 @@ impl Subjects<'_> {
                 NewEvent { destination, body, ordering_key: Some("key".to_owned()), ..NewEvent::default() };
             publish(&mut *self.world.db.acquire().await?, &event).await?;
         }
-        self.run("update outbox_event set body = '' where status = 'NEW' and body = 'second'").await
+        self.run("update integration_event set body = '' where status = 'NEW' and body = 'second'").await
     }
 
     /// For a time that no run reaches.
@@ -244,17 +248,15 @@ impl Subjects<'_> {
     /// remaining attempts, and an unreadable one.
     async fn given_up(&self) -> Result<()> {
         self.commit(&["succeed", "succeed"]).await?;
-        self.run("update outbox_event set status = 'PUBLISHED', published_at = now() where status = 'NEW'")
-            .await?;
-        sqlx::query("update job set attempt_count = max_attempts, status = 'RETRY' where job_id = $1")
+        self.run("update outbox set send_at = null, sent_at = now() where send_at is not null").await?;
+        sqlx::query("update outbox set attempt_count = max_attempts, status = 'RETRY' where job_id = $1")
             .bind(subject::job_id(&self.name(), 1).as_str())
             .execute(&self.world.db)
             .await?;
-        let mut bodies: Vec<String> = sqlx::query_scalar(
-            "select body from outbox_event join job using (job_id) where finished_at is null",
-        )
-        .fetch_all(&self.world.db)
-        .await?;
+        let mut bodies: Vec<String> =
+            sqlx::query_scalar("select tailcar_message(1, job_type, job_id, redrive_generation) from outbox")
+                .fetch_all(&self.world.db)
+                .await?;
         bodies.push(format!("nobody can read this ({})", self.round));
         let dead_letters = self.world.dead_letters(subject::DESTINATION);
         // Unreadable messages are never deleted; after many rounds they would fill a whole batch.

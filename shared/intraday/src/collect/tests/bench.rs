@@ -129,7 +129,7 @@ impl CollectorBench {
                    (select count(*) from price_bar) as "bars!",
                    (select count(*) from tailcar_outbox.job where job_type = 'price') as "price_jobs!",
                    (select count(*) from tailcar_outbox.job where job_type = 'news') as "news_jobs!",
-                   (select count(*) from tailcar_outbox.outbox_event) as "events!",
+                   (select count(*) from tailcar_outbox.tailcar_messages) as "events!",
                    (select count(*) from news_revision) as "revisions!",
                    (select count(*) from tailcar_outbox.artifact where state = 'REFERENCED') as "artifacts!"
             "#

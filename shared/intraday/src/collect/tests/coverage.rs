@@ -15,7 +15,7 @@ const TROUBLE_ENDS: i32 = 75;
 
 pub(super) async fn clear(db: &PgPool) {
     let tables =
-        "truncate collection_window, bar_coverage, source_status, job, outbox_event, artifact cascade";
+        "truncate collection_window, bar_coverage, source_status, job, integration_event, artifact cascade";
     sqlx::query(tables).execute(db).await.unwrap();
 }
 

@@ -168,7 +168,7 @@ async fn jobs_of_a_range_are_a_tenant_apart_from_the_schedules(db: PgPool) {
 
     wire.whole_range().await;
 
-    let tenants = "select ordering_key, count(*) from tailcar_outbox.outbox_event where destination = 'news' group by 1 order by 1";
+    let tenants = "select ordering_key, count(*) from tailcar_outbox.outbox where destination = 'news' group by 1 order by 1";
     let tenants: Vec<(Option<String>, i64)> = sqlx::query_as(tenants).fetch_all(&db).await.unwrap();
     assert_eq!(tenants, [(Some("catch-up".to_owned()), 6), (None, 2)]);
 }

@@ -130,13 +130,14 @@ async fn cost_of_catch_up(mut pipeline: Pipeline, headlines: i32) -> i64 {
     sqlx::query("update price_trigger set created_at = now()").execute(&pipeline.db).await.unwrap();
     let reads = Arc::new(Reads::default());
     let probed = pipeline.probed(Probe::Count(Arc::clone(&reads)));
-    let bulk = r#"update tailcar_outbox.job set payload = payload || '{"is_bulk": true}' where job_type = 'news' and finished_at is null"#;
+    let bulk = r#"update tailcar_outbox.job set payload = payload || '{"is_bulk": true}'
+                   where job_id in (select job_id from tailcar_outbox.outbox where job_type = 'news')"#;
     // An interval has ended when the next has a job.
-    let ended = "update tailcar_outbox.job set enqueued_at = now(), next_attempt_at = now()
-                  where job_type = 'explain' and finished_at is null
+    let ended = "update tailcar_outbox.outbox set enqueued_at = now(), next_attempt_at = now()
+                  where job_type = 'explain'
                     and ($1 or created_at < (select max(created_at) from tailcar_outbox.job where job_type = 'explain'))";
-    let due = "select to_jsonb(body) from tailcar_outbox.outbox_event join tailcar_outbox.job using (job_id)
-                where job_type = 'explain' and finished_at is null and job.enqueued_at <= now()";
+    let due = "select to_jsonb(tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)) from tailcar_outbox.outbox
+                where job_type = 'explain' and enqueued_at <= now()";
 
     for number in 1..=headlines {
         let is_last = number == headlines;

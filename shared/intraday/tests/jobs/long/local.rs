@@ -120,7 +120,7 @@ async fn names_and_symbols_that_are_added_later_are_found_once_in_the_stored_hea
         async |query: &'static str| sqlx::query_scalar::<_, String>(query).fetch_all(&db).await.unwrap();
     let settled = "select distinct verdict from explanation
                     where exists (select from source_status where source = 'news')
-                      and not exists (select from tailcar_outbox.job where finished_at is null)";
+                      and not exists (select from tailcar_outbox.jobs where finished_at is null)";
     let counts = "select concat(symbol, ' ', mentions, ' ', (select count(*) from news_finding where symbol = bucket.symbol))
                     from mention_bucket as bucket order by 1";
 
@@ -205,7 +205,7 @@ async fn current_headline_does_not_wait_for_the_jobs_of_a_catch_up(db: PgPool) {
     config.extraction.rehearsal_delay = Duration::from_hours(1);
     let (market, folder) = market(&db, config).await;
 
-    let running = "select title from tailcar_outbox.job join news_revision on item_id = payload ->> 'item_id' where status = 'CLAIMED'";
+    let running = "select title from tailcar_outbox.jobs join news_revision on item_id = payload ->> 'item_id' where status = 'CLAIMED'";
     let both_run = async {
         let runs = async |word| {
             let titles = sqlx::query_scalar::<_, String>(running).fetch_all(&db).await.unwrap();

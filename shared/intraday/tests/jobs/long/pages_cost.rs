@@ -12,9 +12,12 @@ use crate::pipeline::Pipeline;
 /// 20,000 finished jobs of each destination, and 60 days with two symbols, a text and its finding in each minute.
 const HISTORY: &str = "
     set session_replication_role = replica;
-    insert into tailcar_outbox.job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, finished_at)
-    select encode(sha256((destination || n)::bytea), 'hex'), destination, destination, 'SUCCEEDED', 1, 8, '{}', now()
+    insert into tailcar_outbox.job (job_id, job_type, destination, payload)
+    select encode(sha256((destination || n)::bytea), 'hex'), destination, destination, '{}'
       from generate_series(1, 20000) as n, unnest(array['news', 'price', 'explain']) as destination;
+    insert into tailcar_outbox.job_success (job_id, job_type, destination, created_at, enqueued_at, finished_at, attempt_count,
+                                            max_attempts, deferred_count, requeue_count, redrive_generation, workflow_generation)
+    select job_id, job_type, destination, now(), now(), now(), 1, 8, 0, 0, 0, 0 from tailcar_outbox.job where created_at = now();
     insert into tailcar_outbox.collection_window (dataset, window_start, session_date, content_digest, bar_count, artifact_key)
     select 'us8', day + minute * interval '1 minute', day::date, repeat('a', 64), 2, 'x'
       from generate_series('2018-02-04 13:30Z', '2018-04-04 13:30Z', interval '1 day') as day, generate_series(0, 390) as minute;

@@ -33,7 +33,7 @@ impl Day {
     /// Each of the destinations that stories share has a type that has just succeeded, and a nightly schedule.
     pub async fn begin(db: &PgPool, host: Host, random: fastrand::Rng) -> Self {
         let mut day = Self { db: db.clone(), host, random, locks: Vec::new() };
-        let tables = "job outbox_event lane tailcar_limit tailcar_worker tailcar_job_type tailcar_schedule tailcar_admission \
+        let tables = "job lane tailcar_limit tailcar_worker tailcar_job_type tailcar_schedule tailcar_admission \
                       tailcar_type_throughput tailcar_start_failure tailcar_group_note tailcar_group_look";
         for table in tables.split_whitespace() {
             day.run(&format!("delete from {table}")).await;
@@ -102,8 +102,7 @@ impl Day {
         self.run(&format!("select tailcar_admit('{destination}')")).await;
         if self.host == Host::Stack {
             self.run(&format!(
-                "update outbox_event set status = 'PUBLISHED', published_at = now()
-                  where status = 'NEW' and next_attempt_at <= now() and job_id in (select job_id from job where job_type = '{job_type}')"
+                "update outbox set send_at = null, sent_at = now() where send_at <= now() and job_type = '{job_type}'"
             ))
             .await;
         }
@@ -112,8 +111,7 @@ impl Day {
     /// Claims every job of the type that may start.
     pub async fn claim(&self, Jobs { job_type, destination, .. }: &Jobs) {
         self.run(&format!(
-            "select from job, tailcar_claim_jobs('{destination}', array[job.job_id], '{{0}}', '1 hour', true)
-              where job_type = '{job_type}' and finished_at is null and ready_at is null"
+            "select tailcar_claim_job('{destination}', job_id, 0, '1 hour', true) from outbox where job_type = '{job_type}' and not is_parked"
         ))
         .await;
     }
@@ -122,8 +120,7 @@ impl Day {
     pub async fn attempt(&self, jobs: &Jobs, ending: &str) {
         self.claim(jobs).await;
         self.run(&format!(
-            "select tailcar_give_back(job_id, claimed_by, attempt_count, 0, {ending})
-               from job where job_type = '{}' and status = 'CLAIMED'",
+            "select tailcar_give_back(outbox, {ending}) from outbox where job_type = '{}' and status = 'CLAIMED'",
             jobs.job_type
         ))
         .await;
@@ -135,8 +132,7 @@ impl Day {
         self.enqueue(jobs, count, "null").await;
         self.claim(jobs).await;
         self.run(&format!(
-            "select tailcar_complete(array[job_id], array[claimed_by], array[attempt_count], '{{0}}', null)
-               from job where job_type = '{}' and status = 'CLAIMED'",
+            "select tailcar_complete(array[job_id], array[claimed_by], null) from outbox where job_type = '{}' and status = 'CLAIMED'",
             jobs.job_type
         ))
         .await;
@@ -174,16 +170,17 @@ impl Day {
             )
         };
         let updates = [
-            earlier("job", "enqueued_at next_attempt_at ready_at finished_at"),
+            earlier("outbox", "enqueued_at next_attempt_at send_at sent_at"),
+            earlier("job_success", "enqueued_at finished_at sent_at"),
+            earlier("job_death", "enqueued_at finished_at sent_at"),
             earlier("job_failure", "failed_at"),
-            earlier("outbox_event", "created_at next_attempt_at published_at"),
             earlier("tailcar_turn", "enqueued_at admitted_at"),
         ];
         // A claim's token begins with its time in milliseconds. No trigger fires.
         self.run(&format!(
             "set local session_replication_role = replica;
              {}
-             update job
+             update outbox
                 set claimed_by = overlay(replace(claimed_by::text, '-', '')
                                          placing lpad(to_hex(tailcar_claimed_ms(claimed_by) - {minutes} * 60000), 12, '0') from 1)::uuid
               where job_type = '{job_type}' and claimed_by is not null",
@@ -195,13 +192,13 @@ impl Day {
     /// Locks the type's jobs until the day ends.
     pub async fn lock(&mut self, Jobs { job_type, .. }: &Jobs) {
         let mut tx = self.db.begin().await.unwrap();
-        let lock = format!("select from job where job_type = '{job_type}' for update");
+        let lock = format!("select from outbox where job_type = '{job_type}' for update");
         sqlx::query(AssertSqlSafe(lock)).execute(&mut *tx).await.unwrap();
         self.locks.push(tx);
     }
 
     pub async fn some_unfinished_jobs(&self) -> Vec<String> {
-        let newest = "select distinct on (job_type) job_id from job where finished_at is null order by job_type, created_at desc";
+        let newest = "select distinct on (job_type) job_id from jobs where finished_at is null order by job_type, created_at desc";
         sqlx::query_scalar(newest).fetch_all(&self.db).await.unwrap()
     }
 

@@ -139,7 +139,7 @@ impl Story {
             Crashes => {
                 for _ in 0..times {
                     day.claim(jobs).await;
-                    day.run(&format!("update job set lease_until = now() where job_type = '{job_type}'"))
+                    day.run(&format!("update outbox set lease_until = now() where job_type = '{job_type}'"))
                         .await;
                 }
                 vec![job_type, format!("{times} crashes in a row")]
@@ -212,7 +212,7 @@ impl Story {
                 day.elapse(jobs, minutes).await;
                 if self == HasJustWoken {
                     day.run(&format!(
-                        "update job set next_attempt_at = now() where job_type = '{}'",
+                        "update outbox set next_attempt_at = now() where job_type = '{}'",
                         jobs.job_type
                     ))
                     .await;

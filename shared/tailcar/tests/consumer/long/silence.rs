@@ -27,8 +27,8 @@ async fn consume_through_silence(db: &PgPool, network: &Network) {
         for _ in 0..2 {
             let consume = engine.consume(inbox::event(&messages), TimeLeft::lasting(TIMEOUT));
             drop(tokio::time::timeout(3 * TIMEOUT, consume).await.expect("the batch hangs"));
-            execute(db, "update job set lease_until = now() where status = 'CLAIMED'").await;
-            execute(db, "update job set next_attempt_at = now() where status = 'RETRY'").await;
+            execute(db, "update outbox set lease_until = now() where status = 'CLAIMED'").await;
+            execute(db, "update outbox set next_attempt_at = now() where status = 'RETRY'").await;
         }
 
         let outcomes = outcomes(db, &jobs[..2]).await;

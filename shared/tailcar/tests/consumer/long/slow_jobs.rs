@@ -58,8 +58,7 @@ async fn transaction_does_not_begin_unless_it_can_be_expected_to_finish(db: PgPo
     let ends = run_within(&db, OWN, &["select pg_sleep(3)"; 3], SHORT).await;
 
     assert_eq!(ends, ["SUCCEEDED 1", "RETRY 0", "RETRY 0"]);
-    let handed_back = "select count(*) from job join outbox_event using (job_id)
-                        where job.last_error like 'not started%' and blocked_count = 0 and send_round = 1";
+    let handed_back = "select count(*) from outbox where last_error like 'not started%' and blocked_count = 0 and send_round = 1";
     assert_eq!(whole(&db, handed_back).await, 2);
 }
 
@@ -69,7 +68,7 @@ async fn blocked_job_is_given_back_while_its_neighbour_still_waits(db: PgPool) {
     let mut migration = db.begin().await.unwrap();
     sqlx::query("lock effect").execute(&mut *migration).await.unwrap();
     let unlock = async {
-        while whole(&db, "select count(*) from job where status = 'RETRY'").await == 0 {}
+        while whole(&db, "select count(*) from jobs where status = 'RETRY'").await == 0 {}
         migration.commit().await.unwrap();
     };
 

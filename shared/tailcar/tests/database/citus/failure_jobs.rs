@@ -35,7 +35,7 @@ async fn each_death_has_one_failure_job_whose_rows_are_written_once() {
     let pipeline =
         Pipeline::new().external(refuse).transaction(write_instead).on_failure("receipt", "receipt-failed");
 
-    let all_finished = until(db, "not exists (select from tailcar_outbox.job where finished_at is null)");
+    let all_finished = until(db, "not exists (select from tailcar_outbox.jobs where finished_at is null)");
     pipeline.run_until(db, all_finished).await.unwrap();
 
     assert_eq!(Counts::read(&cluster, &[COORDINATOR]).await, Counts { jobs: 40, ..Counts::each_once(20) });

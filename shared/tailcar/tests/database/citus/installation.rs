@@ -133,7 +133,7 @@ async fn worker_with_what_a_refused_distribution_left_names_a_remedy_that_works(
                 execute format('drop function %s', copied);
             end loop;
         end $$";
-    for table in ["job", "outbox_event"] {
+    for table in ["job", "outbox"] {
         let cluster = Cluster::start().await;
         let (coordinator, worker) = (&cluster.owner[COORDINATOR], &cluster.owner[1]);
         migrate(coordinator).await.unwrap();

@@ -91,12 +91,12 @@ pub async fn settle(cluster: &Cluster, nodes: &[usize]) {
     cluster.recover().await;
     for &node in nodes {
         let db = &cluster.owner[node];
-        let end_leases = "update tailcar_outbox.job set lease_until = now()
-                           where job_id in (select job_id from tailcar_outbox.job where status = 'CLAIMED' for update skip locked)";
+        let end_leases = "update tailcar_outbox.outbox set lease_until = now()
+                           where job_id in (select job_id from tailcar_outbox.outbox where status = 'CLAIMED' for update skip locked)";
         execute(db, end_leases).await;
-        until(db, "not exists (select from tailcar_outbox.job where finished_at is null)").await;
+        until(db, "not exists (select from tailcar_outbox.jobs where finished_at is null)").await;
         assert_eq!(
-            texts(db, "select last_error from tailcar_outbox.job where status = 'DEAD'").await,
+            texts(db, "select last_error from tailcar_outbox.jobs where status = 'DEAD'").await,
             [""; 0]
         );
     }

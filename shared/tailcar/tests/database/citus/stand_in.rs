@@ -58,7 +58,7 @@ async fn every_write_that_may_share_a_transaction_passes_the_fence(db: PgPool) {
                                 ('pong', 'ping', 1, null, '1 s', '1 s', '{}', 'b', now(), null);
                          select tailcar_outbox.tailcar_enqueue_job('ping');
                          delete from passage;
-                         update tailcar_outbox.job set status = 'DEAD', dead_reason = 'NO', finished_at = now() where finished_at is null";
+                         select tailcar_record_death(outbox, 'NO', null) from outbox";
         execute(&db, ping_dies).await;
         assert_eq!(
             whole(&db, "select count(*) from passage").await,
@@ -80,7 +80,7 @@ async fn nothing_starts_while_a_part_of_the_fence_is_missing_and_either_migrator
             "delete from pg_dist_partition",
             "revoke insert on tailcar_outbox.tailcar_fence from public",
             "drop function tailcar_outbox.tailcar_force_two_phase cascade",
-            "alter table tailcar_outbox.job disable trigger tailcar_fence",
+            "alter table tailcar_outbox.outbox disable trigger tailcar_fence",
         ] {
             execute(&db, damage).await;
             assert!(refusal_to_start(&db).await.contains("`tailcar migrate`"), "{damage}");

@@ -48,7 +48,7 @@ fn on(db: &PgPool, database: &str) -> PgPool {
 async fn installation_changes_nothing_outside_its_schema_and_gives_default_grants_nothing() {
     let server = Server::start().await;
     let db = &server.owner;
-    let service = "create table job as select 1 as id; create table artifact (); create table outbox_event ();
+    let service = "create table job as select 1 as id; create table artifact (); create table outbox (); create table jobs ();
                    create table _sqlx_migrations as select 1 as version; grant create on schema public to public";
     execute(db, service).await;
     execute(db, DEFAULT_GRANTS).await;
@@ -88,7 +88,7 @@ async fn writer_is_told_what_is_missing_and_one_grant_lets_it_write_but_not_read
     let event = NewEvent { destination: "audit".into(), body: "hello".into(), ..NewEvent::default() };
     tailcar::publish(&mut shop.acquire().await.unwrap(), &event).await.unwrap();
     migrate(&shop).await.unwrap();
-    assert_eq!(whole(&server.owner, "select count(*) from tailcar_outbox.outbox_event").await, 3);
+    assert_eq!(whole(&server.owner, "select count(*) from tailcar_outbox.tailcar_messages").await, 3);
     assert!(refusal(&shop, "table tailcar_outbox.job").await.contains("permission denied"));
     execute(&shop, "select tailcar_outbox.tailcar_enqueue_job('ping', key => 'a'); select tailcar_outbox.tailcar_cancel_job('ping', 'a')").await;
     assert_eq!(Ping::state(&shop, "a").await.unwrap(), Some(tailcar::JobState::Cancelled));
@@ -227,9 +227,9 @@ async fn older_schema_is_refused_until_either_kind_of_migrator_has_upgraded_it(d
     enqueue(&db).await.unwrap();
     let current = objects(&db, "tailcar_outbox").await;
     for printed in [false, true] {
-        let undo = "drop index tailcar_outbox.job_by_artifact;
+        let undo = "drop index tailcar_outbox.job_by_key;
                     drop function tailcar_outbox.tailcar_mark_published, tailcar_outbox.tailcar_revision;
-                    delete from tailcar_outbox._sqlx_migrations where version = 3";
+                    delete from tailcar_outbox._sqlx_migrations where version = 13";
         execute(&db, undo).await;
         assert!(require(&db).await.unwrap_err().to_string().contains("the database has the schema of 0.1"));
 

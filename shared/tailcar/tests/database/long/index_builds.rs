@@ -38,7 +38,7 @@ fn own(sql: &'static str) -> Migrator {
 
 /// A database that lacks an index, and in which a transaction that writes jobs is open.
 async fn busy_database(db: &PgPool) -> Transaction<'static, Postgres> {
-    execute(db, "drop index job_by_artifact; delete from _sqlx_migrations where version = 3").await;
+    execute(db, "drop index job_by_key; delete from _sqlx_migrations where version = 13").await;
     db.begin_with("begin; lock table job in row exclusive mode").await.unwrap()
 }
 
@@ -53,7 +53,7 @@ async fn build_outwaits_a_long_transaction_beside_writers_and_a_second_migrator(
     testkit::outbox::fill(&impatient(&db, "writer"), "mail", "meanwhile", 1, "{}").await.unwrap();
     open.commit().await.unwrap();
 
-    assert_eq!(first.await.unwrap().unwrap()[0], "0003 job artifact index");
+    assert_eq!(first.await.unwrap().unwrap()[0], "0013 job key index");
     assert_eq!(second.await.unwrap().unwrap(), [""; 0]);
     assert_eq!(texts(&db, INVALID).await, [""; 0]);
 }
@@ -78,21 +78,21 @@ async fn build_that_was_killed_is_done_again(db: PgPool) {
     execute(&db, &format!("select pg_terminate_backend({})", session(&db, BUILD_WAITS).await)).await;
     killed.await.unwrap().unwrap_err();
     open.commit().await.unwrap();
-    assert_eq!(texts(&db, INVALID).await, ["job_by_artifact"]);
+    assert_eq!(texts(&db, INVALID).await, ["job_by_key"]);
 
     migrate(&db).await.unwrap();
 
     assert_eq!(texts(&db, INVALID).await, [""; 0]);
-    execute(&db, "select 'job_by_artifact'::regclass").await;
+    execute(&db, "select 'job_by_key'::regclass").await;
 }
 
 #[testkit::test(OwnSchema)]
 async fn build_that_finished_unrecorded_is_kept(db: PgPool) {
-    let index = "select 'job_by_artifact'::regclass::oid::text";
+    let index = "select 'job_by_key'::regclass::oid::text";
     let before = texts(&db, index).await;
-    execute(&db, "delete from _sqlx_migrations where version = 3").await;
+    execute(&db, "delete from _sqlx_migrations where version = 13").await;
 
-    assert_eq!(migrate(&db).await.unwrap().applied, ["0003 job artifact index"]);
+    assert_eq!(migrate(&db).await.unwrap().applied, ["0013 job key index"]);
     assert_eq!(texts(&db, index).await, before);
 }
 
@@ -100,21 +100,21 @@ async fn build_that_finished_unrecorded_is_kept(db: PgPool) {
 async fn invalid_index_of_an_applied_migration_is_rebuilt_and_that_of_a_user_is_left(db: PgPool) {
     let open = busy_database(&db).await;
     for interrupted in [
-        "create index concurrently job_by_artifact on job (artifact_key)",
-        "reindex index concurrently job_by_artifact",
+        "create index concurrently job_by_key on job (job_key)",
+        "reindex index concurrently job_by_key",
         "create index concurrently job_of_a_user on job (job_type)",
     ] {
         sqlx::raw_sql(interrupted).execute(&impatient(&db, "user")).await.unwrap_err();
     }
     open.commit().await.unwrap();
     // As sqlx's own migrator does, which takes the invalid index for a finished one.
-    execute(&db, "insert into _sqlx_migrations values (3, 'job artifact index', now(), true, '', 0)").await;
-    assert_eq!(texts(&db, INVALID).await, ["job_by_artifact", "job_by_artifact_ccnew", "job_of_a_user"]);
+    execute(&db, "insert into _sqlx_migrations values (13, 'job key index', now(), true, '', 0)").await;
+    assert_eq!(texts(&db, INVALID).await, ["job_by_key", "job_by_key_ccnew", "job_of_a_user"]);
 
     migrate(&db).await.unwrap();
 
     assert_eq!(texts(&db, INVALID).await, ["job_of_a_user"]);
-    execute(&db, "select 'job_by_artifact'::regclass").await;
+    execute(&db, "select 'job_by_key'::regclass").await;
 }
 
 #[testkit::test(OwnSchema)]

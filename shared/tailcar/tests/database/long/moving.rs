@@ -42,6 +42,29 @@ async fn either_migrator_moves_an_outbox_from_any_schema_and_leaves_the_services
 }
 
 #[testkit::test(Empty)]
+async fn tables_of_the_service_with_the_names_of_later_ones_stay_where_they_are(db: PgPool) {
+    for (release, printed) in [(FIRST, false), (FIRST, true), (LAST, false), (LAST, true)] {
+        restore(&db, release).await;
+        execute(
+            &db,
+            "create table public.outbox as select 1 as id; create table public.jobs as select 1 as id",
+        )
+        .await;
+
+        if printed {
+            execute(&db, &migration_sql()).await;
+        } else {
+            migrate(&db).await.unwrap();
+        }
+
+        enqueue(&db).await.unwrap();
+        assert_eq!(whole(&db, "select count(*) from public.outbox join public.jobs using (id)").await, 1);
+        assert_eq!(whole(&db, "select count(*) from tailcar_outbox.jobs where job_type = 'ping'").await, 1);
+        testkit::pools::empty(&db).await;
+    }
+}
+
+#[testkit::test(Empty)]
 async fn view_of_the_service_on_a_stand_in_stops_the_move_by_name(db: PgPool) {
     restore(&db, LAST).await;
     execute(&db, "create view report as select count(*) from tailcar_outbox.job").await;
@@ -85,7 +108,10 @@ async fn writer_keeps_its_own_grants_and_row_security_still_holds() {
 
     enqueue(&shop).await.unwrap();
     execute(&shop, "select tailcar_outbox.tailcar_publish('audit', 'hello')").await;
-    assert_eq!(whole(&shop, "select count(*) from tailcar_outbox.outbox_event").await, 2);
+    assert_eq!(
+        whole(&shop, "select count(*) from tailcar_outbox.job, tailcar_outbox.integration_event").await,
+        1
+    );
     assert_eq!(whole(&shop, "select count(*) from tailcar_outbox.lane").await, 0);
 }
 

@@ -40,7 +40,7 @@ async fn redriven_job_keeps_the_number_that_its_workflow_was_started_with(db: Pg
 
     migrate(&db).await.unwrap();
 
-    let numbers = "select workflow_generation::text from tailcar_outbox.job order by job_key";
+    let numbers = "select workflow_generation::text from tailcar_outbox.tailcar_job_detail order by job_key";
     assert_eq!(texts(&db, numbers).await, ["1", "1", "2", "2", "2"]);
 }
 
@@ -66,7 +66,7 @@ async fn last_attempt_has_ended_as_the_earlier_release_said(db: PgPool) {
     assert_eq!(before, ["", "failed", "snoozed", "other", "no_handler", "no_handler", "failed"]);
     let ending =
         "select coalesce(tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count), '')
-                    from tailcar_outbox.job order by job_key";
+                    from tailcar_outbox.tailcar_job_detail order by job_key";
     assert_eq!(texts(&db, ending).await, before);
 }
 
@@ -85,7 +85,7 @@ async fn crashes_are_counted_from_failures_that_stored_only_their_error(db: PgPo
     let ended = "select has_ended::text from tailcar_outbox.job_failure order by attempt";
     assert_eq!(texts(&db, ended).await, ["true", "true", "false", "false"]);
     let crashes =
-        "select tailcar_outbox.tailcar_crashes(job_id, 0, attempt_count)::text from tailcar_outbox.job";
+        "select tailcar_outbox.tailcar_crashes(job_id, 0, attempt_count)::text from tailcar_outbox.outbox";
     assert_eq!(texts(&db, crashes).await, ["2"]);
 }
 
@@ -122,7 +122,8 @@ async fn converted_job_matches_any_repeat_of_its_content_and_keeps_its_limits(db
     let mail = JobType::new("mail").max_attempts(3).max_age(Duration::from_micros(1));
     add_missing(&db, &[Declaration::new(&mail, Vec::new())]).await.unwrap();
     let claim = "select concat_ws(' ', action, claim.max_attempts)
-                   from tailcar_outbox.outbox_event, tailcar_outbox.tailcar_claim('mail', body, '1 minute') as claim";
+                   from tailcar_outbox.outbox,
+                        tailcar_outbox.tailcar_claim('mail', tailcar_outbox.tailcar_message(1, 'mail', outbox.job_id, 0), '1 minute') as claim";
     assert_eq!(texts(&db, claim).await, ["RUN 8"]);
 }
 
@@ -142,7 +143,7 @@ async fn waiting_jobs_without_a_group_come_under_the_limit_and_dead_ones_block_n
         execute(&db, "select tailcar_outbox.tailcar_admit('mail')").await;
     }
     let may_start =
-        "select job_key from tailcar_outbox.job where finished_at is null and next_attempt_at <= now()";
+        "select job_key from tailcar_outbox.tailcar_job_detail where finished_at is null and not is_parked";
     assert_eq!(texts(&db, may_start).await, ["c"]);
 }
 

@@ -65,10 +65,7 @@ async fn restore_without_roles(old: &Server, options: &str) -> Server {
     assert_eq!(texts(&new.owner, OPEN_FUNCTIONS).await, [""; 0]);
     let relay = new.login("tailcar_postgres_relay_login");
     require(&relay).await.unwrap();
-    assert_eq!(
-        texts(&relay, "select body from tailcar_outbox.outbox_event where job_id is null").await,
-        ["hello"]
-    );
+    assert_eq!(texts(&relay, "select body from tailcar_outbox.integration_event").await, ["hello"]);
     new
 }
 
@@ -115,8 +112,7 @@ async fn parked_jobs_keep_their_order_through_a_restore() {
     for next in ["first", "second", "third"] {
         execute(&new.login("tailcar_postgres_relay_login"), "select tailcar_outbox.tailcar_admit('sync')")
             .await;
-        let admitted =
-            "select job_key from tailcar_outbox.job where finished_at is null and ready_at is null";
+        let admitted = "select job_key from tailcar_outbox.tailcar_job_detail where finished_at is null and not is_parked";
         assert_eq!(texts(&new.owner, admitted).await, [next]);
         execute(&new.owner, &format!("select tailcar_outbox.tailcar_cancel_job('sync', '{next}')")).await;
     }
@@ -140,7 +136,10 @@ async fn steps_of_the_manual_keep_the_rows_and_the_grants_of_users() {
 
     assert_same_permissions(&old.owner, &new.owner).await;
     execute(&new.login("service"), PUBLISH).await;
-    assert_eq!(texts(&new.owner, "select body from tailcar_outbox.outbox_event").await, ["hello", "hello"]);
+    assert_eq!(
+        texts(&new.owner, "select body from tailcar_outbox.integration_event").await,
+        ["hello", "hello"]
+    );
 }
 
 #[testkit::test(OwnSchema)]
@@ -200,8 +199,7 @@ async fn migrator_raises_the_sequences_that_a_move_has_left_behind_and_touches_n
     let before = texts(&db, sequences).await;
     migrate(&db).await.unwrap();
     assert_eq!(texts(&db, sequences).await, before);
-    // Without their events, only the turns still have the highest numbers.
-    execute(&db, "delete from outbox_event; select setval(seqrelid, 1, false) from pg_sequence").await;
+    execute(&db, "select setval(seqrelid, 1, false) from pg_sequence").await;
 
     migrate(&db).await.unwrap();
 

@@ -31,7 +31,12 @@ async fn migrate_by(db: &PgPool, printed: bool) {
 #[testkit::test(OwnSchema)]
 async fn functions_of_an_earlier_revision_or_another_branch_are_replaced_beside_a_backup(db: PgPool) {
     execute(&db, "create view wait as select tailcar_backoff('1 s', '1 min', 3)").await;
-    let _backup = db.begin_with("begin; lock table job, outbox_event in access share mode").await.unwrap();
+    let _backup = db
+        .begin_with(
+            "begin; lock table job, outbox, job_success, job_death, integration_event in access share mode",
+        )
+        .await
+        .unwrap();
     for (change, printed) in [("- 1", false), ("- 1", true), ("", false), ("", true)] {
         install_other_revision(&db, change).await;
         assert_eq!(require(&db).await.is_ok(), change.is_empty());

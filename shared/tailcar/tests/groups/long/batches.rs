@@ -25,8 +25,7 @@ async fn parts_lock_by_id_and_answer_in_the_order_of_the_jobs(db: PgPool) {
 
     assert_eq!(are_new.iter().position(|is_new| !is_new), Some(JOBS as usize));
     assert_eq!(outbox.text(STATEMENTS).await, "2");
-    let by_id =
-        "select array_agg(job_id order by sequence) = array_agg(job_id order by job_id) from outbox_event";
+    let by_id = "select array_agg(job_id order by sequence) = array_agg(job_id order by job_id) from outbox";
     assert_eq!(outbox.text(by_id).await, "true");
 }
 

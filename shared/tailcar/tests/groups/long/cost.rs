@@ -12,10 +12,12 @@ async fn crowd(outbox: &Outbox, numbers: &str, group: &str, state: &str) {
     let rows = format!(
         "set local session_replication_role = replica;
          with made as (
-             insert into job (job_id, job_type, destination, max_attempts, payload, group_name, ready_at, next_attempt_at)
-             select encode(sha256(('{state}' || n)::bytea), 'hex'), 'sync', 'sync', 8, '{{}}', {group}, now(), tailcar_parked()
-               from generate_series({numbers}) as n
+             insert into job (job_id, job_type, destination, payload, group_name)
+             select encode(sha256(('{state}' || n)::bytea), 'hex'), 'sync', 'sync', '{{}}', {group} from generate_series({numbers}) as n
              returning job_id, group_name
+         ), parked as (
+             insert into outbox (job_id, job_type, destination, max_attempts, turn_group, is_parked)
+             select job_id, 'sync', 'sync', 8, group_name, true from made
          )
          insert into tailcar_turn
          select job_id, 'sync', group_name, 'sync', 1e6 + row_number() over (), '{state}', now(),
@@ -71,7 +73,7 @@ async fn job_without_a_group_or_a_limit_touches_no_table_of_groups(db: PgPool) {
     let whole_life = async |db: &mut sqlx::PgConnection| {
         let id = crate::groups::outbox::job("1").enqueue(db).await.unwrap().id;
         let life = "set constraints all immediate;
-                    select tailcar_complete(array[job_id], array[claimed_by], '{1}', '{0}', null)
+                    select tailcar_complete(array[job_id], array[claimed_by], null)
                       from tailcar_claim_new('sync', array(select job_id from job), '1 minute')";
         sqlx::raw_sql(life).execute(&mut *db).await.unwrap();
         tailcar::job_state(db, &id).await.unwrap()

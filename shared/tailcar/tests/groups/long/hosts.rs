@@ -56,7 +56,7 @@ async fn jobs_that_were_enqueued_before_the_first_start_run_in_order(db: PgPool)
         };
         let pipeline = move || Pipeline::new().external(handler.clone()).limit(SYNC, Limit::in_order());
 
-        run(&outbox, in_workers, pipeline, "select bool_and(status = 'SUCCEEDED') from job").await;
+        run(&outbox, in_workers, pipeline, "select bool_and(status = 'SUCCEEDED') from jobs").await;
 
         let steps = steps.lock().unwrap();
         assert_eq!(steps.keys().collect::<Vec<_>>(), ["a", "b"]);
@@ -83,11 +83,11 @@ async fn rate_of_a_destination_holds_for_jobs_without_a_group(db: PgPool) {
             &outbox,
             in_workers,
             pipeline,
-            "select count(finished_at) + count(ready_at) = 20 and count(finished_at) >= 4 from job",
+            "select count(finished_at) + count(*) filter (where is_parked) = 20 and count(finished_at) >= 4 from tailcar_job_detail",
         )
         .await;
 
-        assert_eq!(outbox.text("select count(finished_at) from job").await, "4");
+        assert_eq!(outbox.text("select count(finished_at) from jobs").await, "4");
     }
 }
 
@@ -101,10 +101,22 @@ async fn busy_group_starts_none_of_its_other_jobs_and_delays_no_other_group(db: 
     };
     let pipeline = move || Pipeline::new().external(handler).limit(SYNC, Limit::concurrency(2));
 
-    run(&outbox, true, pipeline, "select count(finished_at) = 30 and count(ready_at) = 30 from job").await;
+    run(
+        &outbox,
+        true,
+        pipeline,
+        "select count(finished_at) = 30 and count(*) filter (where is_parked) = 30 from tailcar_job_detail",
+    )
+    .await;
 
-    assert_eq!(outbox.text("select sum(deferred_count) between 1 and 2 from job").await, "true");
-    assert_eq!(outbox.text("select max(last_error) from job where deferred_count > 0").await, "429");
+    assert_eq!(
+        outbox.text("select sum(deferred_count) between 1 and 2 from tailcar_job_detail").await,
+        "true"
+    );
+    assert_eq!(
+        outbox.text("select max(last_error) from tailcar_job_detail where deferred_count > 0").await,
+        "429"
+    );
 }
 
 #[testkit::test(OwnSchema)]
@@ -118,11 +130,11 @@ async fn throttled_customer_leaves_the_rest_of_a_quota_to_the_others(db: PgPool)
     for in_workers in [false, true] {
         outbox.execute("truncate job, tailcar_admission cascade").await;
         outbox.enqueue(jobs("a", 1..=150)).await;
-        run(&outbox, in_workers, pipeline, "select sum(deferred_count) > 0 from job").await;
+        run(&outbox, in_workers, pipeline, "select sum(deferred_count) > 0 from tailcar_job_detail").await;
 
         outbox.enqueue(jobs("b", 1..=30)).await;
 
-        run(&outbox, in_workers, pipeline, "select count(finished_at) = 30 from job").await;
+        run(&outbox, in_workers, pipeline, "select count(finished_at) = 30 from jobs").await;
     }
 }
 
@@ -132,12 +144,12 @@ async fn job_whose_claim_was_slow_starts_without_another_wait_for_the_database(d
     // A worker that asked again would find the job expired.
     let slow_claim = "create function slow() returns trigger language plpgsql
                       as 'begin perform pg_sleep(1.1); new.max_age := ''1 s''; return new; end';
-                      create trigger slow before update on job for each row when (new.status = 'CLAIMED' and old.status = 'PENDING')
+                      create trigger slow before update on outbox for each row when (new.status = 'CLAIMED' and old.status = 'PENDING')
                       execute function slow()";
     outbox.execute(slow_claim).await;
     let pipeline = || Pipeline::new().external(async |_: Job<Sync>| Ok::<_, Failure>(()));
 
-    run(&outbox, true, pipeline, "select finished_at is not null from job").await;
+    run(&outbox, true, pipeline, "select finished_at is not null from jobs").await;
 
     assert_eq!(outbox.state("1").await, "SUCCEEDED");
 }
@@ -147,7 +159,7 @@ async fn claimed_job_starts_while_its_worker_waits_for_the_next_admission(db: Pg
     let outbox = Outbox::new(testkit::pools::crowd(&db, 12).await, &[], &["1"]).await;
     let gate = "create function gate() returns trigger language plpgsql
                 as 'begin perform pg_advisory_xact_lock(1); return new; end';
-                create trigger gate before update on job for each row when (new.status = 'CLAIMED') execute function gate()";
+                create trigger gate before update on outbox for each row when (new.status = 'CLAIMED') execute function gate()";
     outbox.execute(gate).await;
     let (starts, mut started) = tokio::sync::mpsc::unbounded_channel();
     let handler = async move |_: Job<Sync>| starts.send(()).map_err(Failure::transient);
@@ -185,7 +197,7 @@ async fn ticks_of_a_schedule_join_their_group(db: PgPool) {
         )
     };
 
-    run(&outbox, false, pipeline, "select count(finished_at) > 0 from job").await;
+    run(&outbox, false, pipeline, "select count(finished_at) > 0 from jobs").await;
 
     assert_eq!(outbox.text("select distinct group_name from job").await, "report");
 }

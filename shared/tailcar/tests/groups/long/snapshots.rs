@@ -20,11 +20,11 @@ const ENQUEUE: &str = "
       from generate_series($1, $2) as number";
 const RUN_ADMITTED: &str = "
     with due as (
-        select array_agg(job_id) as job_ids, tailcar_mark_published(array_agg(event_id), array_agg(send_round))
-          from outbox_event
-         where destination = 'sync' and status = 'NEW' and next_attempt_at between $1 and now()
+        select array_agg(job_id) as job_ids, tailcar_mark_published(array_agg(job_id), array_agg(send_round))
+          from outbox
+         where destination = 'sync' and send_at between $1 and now()
     )
-    select cardinality(tailcar_complete(array_agg(job_id), array_agg(claimed_by), array_agg(1), array_agg(0), null))
+    select cardinality(tailcar_complete(array_agg(job_id), array_agg(claimed_by), null))
       from due, tailcar_claim_new('sync', job_ids, '1 hour')";
 
 /// Takes `jobs` jobs to their end, `batch` at a time. Returns the buffers that their admissions and polls have read.

@@ -152,16 +152,16 @@ impl Judge {
     /// Reads the jobs. Those that are no longer parked were admitted at the step `admitted`.
     pub async fn observe(&mut self, db: &PgPool, admitted: usize) {
         let rows = sqlx::query_as::<_, Row>(
-            "select job_id, job_type, nullif(group_name, '') as group_name, coalesce(dead_reason, status) as state,
-                    finished_at is not null as is_finished, ready_at is not null as is_parked, group_name is not null as has_turn,
-                    group_name is not null and coalesce(ready_at, finished_at) is null as is_admitted,
-                    ready_at is not null and greatest(ready_at, enqueued_at) <= now() as is_waiting,
+            "select job_id, job_type, group_name, coalesce(dead_reason, status) as state,
+                    finished_at is not null as is_finished, is_parked, turn_group is not null as has_turn,
+                    turn_group is not null and not is_parked and finished_at is null as is_admitted,
+                    is_parked and greatest(next_attempt_at, enqueued_at) <= now() as is_waiting,
                     enqueued_at > now() - interval '30 min' as is_new,
                     case status when 'PENDING' then enqueued_at <= now()
                                 when 'SUCCEEDED' then false
                                 else dismissed_at is null and dead_reason is distinct from 'STALE'
                     end as holds
-               from job",
+               from tailcar_job_detail",
         );
         let rows = rows.fetch_all(db).await.unwrap().into_iter().map(|row| (row.job_id.clone(), row));
         let before = std::mem::replace(&mut self.rows, rows.collect());

@@ -117,7 +117,7 @@ impl World {
             writer.commit().await.unwrap();
         }
         self.pass_an_hour().await;
-        self.outbox.execute("select tailcar_cancel_job(job_id) from job where status = 'DEAD'").await;
+        self.outbox.execute("select tailcar_cancel_job(job_id) from jobs where status = 'DEAD'").await;
         self.reconcile().await;
         self.observe().await;
         self.judge.step += 1;
@@ -290,7 +290,10 @@ impl World {
                     .await;
             }
             6 => self.outbox.execute(&format!("delete from job where job_id = '{id}'")).await,
-            7 => self.outbox.execute(&format!("delete from outbox_event where job_id = '{id}'")).await,
+            7 => {
+                let lose = "update outbox set send_at = null, sent_at = now() where not is_parked";
+                self.outbox.execute(&format!("{lose} and job_id = '{id}'")).await;
+            }
             8 => drop(lane::pause(db, &of_lane, Some(WAIT)).await.unwrap()),
             _ => drop(lane::resume(db, &of_lane).await.unwrap()),
         }

@@ -16,7 +16,7 @@ async fn backlog_of_calls_takes_a_commit_for_many_jobs(db: PgPool) {
     until_true(&db, ALL_DONE).await;
 
     worker.stop().await;
-    let commits = "select count(distinct xmin::text) from (select xmin from job union all select xmin from outbox_event) as rows";
+    let commits = "select count(distinct xmin::text) from (select xmin from job union all select xmin from job_success) as rows";
     let commits: u32 = text(&db, commits).await.parse().unwrap();
     assert!(commits <= 50, "{commits}");
 }
@@ -43,19 +43,20 @@ async fn completions_that_hang_leave_the_pool_to_the_service(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
-async fn locked_jobs_events_and_lanes_delay_no_other_completion_and_repeat_no_call(db: PgPool) {
+async fn locked_jobs_and_lanes_delay_no_other_completion_and_repeat_no_call(db: PgPool) {
     add(&db, Call {}, 10).await;
     let service = Service::silent();
     let worker = Running::spawn(service.worker(&db).lease(HOUR));
     service.until_called(10).await;
     execute(&db, "update lane set pause_count = 2, paused_until = now()").await;
-    let locks = "begin; select from job order by job_id limit 3 for update; select from outbox_event, lane for update";
+    let locks =
+        "begin; select from outbox order by job_id limit 3 for update; select from job, lane for update";
     let writer = db.begin_with(locks).await.unwrap();
     add(&db, Call {}, 20).await;
 
     service.answer();
 
-    until_true(&db, "select count(*) = 27 from job where status = 'SUCCEEDED'").await;
+    until_true(&db, "select count(*) = 27 from jobs where status = 'SUCCEEDED'").await;
     writer.rollback().await.unwrap();
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
@@ -64,15 +65,19 @@ async fn locked_jobs_events_and_lanes_delay_no_other_completion_and_repeat_no_ca
 
 #[testkit::test(OwnSchema)]
 async fn completion_that_is_refused_fails_only_its_own_job(db: PgPool) {
-    execute(&db, &on_success("assert new.job_key is null, 'refused'")).await;
+    execute(
+        &db,
+        &on_success("assert (select job_key is null from job where job_id = new.job_id), 'refused'"),
+    )
+    .await;
     execute(&db, "select tailcar_enqueue_job('call', key => 'bad', destination => 'calls')").await;
     add(&db, Call {}, 20).await;
     let worker = Running::spawn(Service::quick().worker(&db).lease(HOUR));
 
-    until_true(&db, "select count(*) = 21 from job where (status, attempt_count) = ('SUCCEEDED', 1) or job_key || last_error ~ 'refused'").await;
+    until_true(&db, "select count(*) = 21 from jobs where (status, attempt_count) = ('SUCCEEDED', 1) or job_key || last_error ~ 'refused'").await;
 
     worker.stop().await;
-    assert_eq!(text(&db, "select job_key from job where status <> 'SUCCEEDED'").await, "bad");
+    assert_eq!(text(&db, "select job_key from jobs where status <> 'SUCCEEDED'").await, "bad");
 }
 
 #[testkit::test(OwnSchema)]
@@ -95,7 +100,7 @@ async fn job_that_is_committed_behind_the_cursor_runs_although_the_backlog_never
     let mut late = db.begin().await.unwrap();
     Call {}.key("late").enqueue(&mut late).await.unwrap();
     // The transaction began too long ago for any exchange to look back that far.
-    let earlier = "update outbox_event set next_attempt_at = now() - interval '1 hour'";
+    let earlier = "update outbox set send_at = now() - interval '1 hour'";
     sqlx::query(earlier).execute(&mut *late).await.unwrap();
     add(&db, Call {}, 5).await;
     let another = async |tx: &mut sqlx::PgConnection, _: Job<Call>| Call {}.enqueue(tx).await.map(drop);
@@ -106,7 +111,7 @@ async fn job_that_is_committed_behind_the_cursor_runs_although_the_backlog_never
 
     late.commit().await.unwrap();
 
-    until_true(&db, "select status = 'SUCCEEDED' from job where job_key = 'late'").await;
+    until_true(&db, "select status = 'SUCCEEDED' from jobs where job_key = 'late'").await;
     worker.stop().await;
 }
 
@@ -147,7 +152,7 @@ async fn job_of_a_transaction_that_outlasts_the_rescans_reach_waits_for_no_resca
 
     long.commit().await.unwrap();
 
-    until_true(&db, "select count(*) = 2 from job where status = 'SUCCEEDED'").await;
+    until_true(&db, "select count(*) = 2 from jobs where status = 'SUCCEEDED'").await;
     worker.stop().await;
 }
 
@@ -155,7 +160,7 @@ async fn job_of_a_transaction_that_outlasts_the_rescans_reach_waits_for_no_resca
 async fn neither_a_late_commit_nor_a_resume_waits_for_a_slow_rescan_from_the_start(db: PgPool) {
     let hour_old_pause = "update lane set pause_count = 1, paused_until = now() + interval '1 h';
                           select tailcar_enqueue_job('call', destination => 'calls');
-                          update outbox_event set next_attempt_at = now() - interval '1 h'";
+                          update outbox set send_at = now() - interval '1 h'";
     let worker = Running::spawn(Service::quick().worker(&db));
     worker.until_health("200").await;
     execute(&db, hour_old_pause).await;
@@ -166,7 +171,7 @@ async fn neither_a_late_commit_nor_a_resume_waits_for_a_slow_rescan_from_the_sta
     add(&db, Call {}, 1).await;
     until_true(&db, ALL_DONE).await;
     let late = "select tailcar_enqueue_job('call', key => 'late', destination => 'calls');
-                update outbox_event set next_attempt_at = now() - interval '1 min' where status = 'NEW'";
+                update outbox set send_at = now() - interval '1 min'";
     execute(&db, late).await;
     until_true(&db, ALL_DONE).await;
 
@@ -175,16 +180,16 @@ async fn neither_a_late_commit_nor_a_resume_waits_for_a_slow_rescan_from_the_sta
 
 #[testkit::test(OwnSchema)]
 async fn exchange_reads_neither_the_backlog_nor_what_an_old_snapshot_keeps(db: PgPool) {
-    const READ: &str = "select sum(pg_stat_get_xact_tuples_returned(oid))::bigint from pg_class where relname ~ '^(job|outbox_event)'";
+    const READ: &str = "select sum(pg_stat_get_xact_tuples_returned(oid))::bigint from pg_class where relname ~ '^(job|outbox)'";
     add(&db, Call {}, 4_000).await;
     let _snapshot =
         db.begin_with("begin isolation level repeatable read; select from job limit 1").await.unwrap();
     let take = |most, after| Exchange { most, after, may_claim: true, ..Exchange::new("calls", HOUR) };
     let first = take(2_000, None).run(&db).await.unwrap();
     let mut next = take(10, first.cursor);
-    for (key, content) in &first.events[..10] {
+    for (_, content) in &first.events[..10] {
         let tailcar::worker::source::exchange::Content::Claimed(job) = content else { panic!("it is new") };
-        next.done.push((&job.claim, key.clone()));
+        next.done.push(&job.claim);
     }
     let mut tx = db.begin().await.unwrap();
     let before: i64 = sqlx::query_scalar(READ).fetch_one(&mut *tx).await.unwrap();
@@ -240,7 +245,7 @@ async fn worker_that_cannot_record_its_calls_stops_making_more(db: PgPool) {
     sleep(3 * LEASE).await;
 
     assert!(service.calls() <= 20, "{}", service.calls());
-    execute(&db, "drop trigger on_success on job").await;
+    execute(&db, "drop trigger on_success on job_success").await;
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
     assert_eq!(service.calls(), 100);
@@ -261,10 +266,10 @@ async fn busy_worker(db: &PgPool, connections: u32) -> (Arc<Service>, Running) {
 const RECORD_STATEMENTS: &str = "
     create table public.change (transaction xid8, status text);
     create function record_change() returns trigger language plpgsql as $$ begin
-        insert into public.change values (pg_current_xact_id(), new.status);
+        insert into public.change values (pg_current_xact_id(), coalesce(new.status, 'SUCCEEDED'));
         return null;
     end $$;
-    create trigger record_change after update of status on job for each row execute function record_change()";
+    create trigger record_change after update of status or delete on outbox for each row execute function record_change()";
 const LARGE_CLAIMS_ALONE: &str = "select count(*) from (select from change group by transaction having every(status = 'CLAIMED') and count(*) >= 25) as claims";
 
 #[testkit::test(OwnSchema)]
@@ -293,10 +298,10 @@ async fn completions_that_fail_beside_a_claim_stop_the_backlog_and_cost_no_attem
     worker.until_health("503").await;
     sleep(LEASE).await;
     assert!(service.calls() <= 200, "{}", service.calls());
-    execute(&db, "drop trigger on_success on job").await;
+    execute(&db, "drop trigger on_success on job_success").await;
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
-    assert_eq!((service.calls(), &*text(&db, "select max(attempt_count) from job").await), (400, "1"));
+    assert_eq!((service.calls(), &*text(&db, "select max(attempt_count) from jobs").await), (400, "1"));
 }
 
 #[testkit::test(OwnSchema)]
@@ -316,7 +321,7 @@ async fn worker_whose_jobs_take_long_keeps_no_connection_of_the_pool(db: PgPool)
 fn on_success(statement: &str) -> String {
     format!(
         "create function on_success() returns trigger language plpgsql as $$ begin {statement}; return null; end $$;
-         create trigger on_success after update on job for each row when (new.status = 'SUCCEEDED') execute function on_success()"
+         create trigger on_success after insert on job_success for each row execute function on_success()"
     )
 }
 
@@ -336,7 +341,8 @@ mod needs_session {
                  if nextval('public.writes') = 2 then raise deadlock_detected; end if;
                  return null;
              end $$;
-             create trigger fail_second after update on outbox_event for each row execute function fail_second();
+             create trigger fail_second after update of send_round on outbox for each row
+                 when (new.is_taken and new.status <> 'RETRY' or old.status = 'RETRY') execute function fail_second();
              do $$ begin execute format('alter database %I set default_transaction_isolation = serializable', current_database()); end $$",
         )
         .await;

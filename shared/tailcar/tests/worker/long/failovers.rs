@@ -23,7 +23,7 @@ async fn transactions_whose_server_goes_silent_run_again_and_keep_their_attempts
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
     assert_eq!(
-        text(&db, "select (max(attempt_count), (select count(*) from effect)) from job").await,
+        text(&db, "select (max(attempt_count), (select count(*) from effect)) from jobs").await,
         "(1,3)"
     );
 }
@@ -37,10 +37,10 @@ async fn handler_that_hangs_until_the_server_ends_its_transaction_loses_an_attem
     };
     let worker = Running::spawn(Worker::new(pool(&db, 3), move || Pipeline::new().transaction(apply)));
 
-    until_true(&db, "select last_error is not null from job").await;
+    until_true(&db, "select last_error is not null from jobs").await;
 
     worker.stop().await;
-    assert_eq!(text(&db, "select (status, last_error ~ 'idle-in-transaction') from job").await, "(DEAD,t)");
+    assert_eq!(text(&db, "select (status, last_error ~ 'idle-in-transaction') from jobs").await, "(DEAD,t)");
 }
 
 #[testkit::test(OwnSchema)]
@@ -63,13 +63,13 @@ async fn calls_that_end_in_an_outage_longer_than_the_lease_succeed_although_a_ri
     of_holder.go_down();
     of_rival.go_down();
     service.answer();
-    until_true(&db, "select bool_and(lease_until < now() - interval '4 s') from job").await;
+    until_true(&db, "select bool_and(lease_until < now() - interval '4 s') from tailcar_job_detail").await;
 
     of_rival.come_up();
-    until_true(&db, "select bool_and(send_round > 1) from outbox_event").await;
+    until_true(&db, "select bool_and(send_round > 1) from outbox").await;
     of_holder.come_up();
 
-    until_true(&db, "select bool_and(finished_at is not null) from job").await;
+    until_true(&db, "select bool_and(finished_at is not null) from jobs").await;
     tokio::join!(holder.stop(), rival.stop());
     assert_eq!((text(&db, ALL_DONE).await.as_str(), service.calls()), ("true", 3));
 }
@@ -134,7 +134,7 @@ mod needs_session {
         service.answer();
         until_true(&db, ALL_DONE).await;
         worker.stop().await;
-        let stopped = "select (job_key, attempt_count, next_attempt_at > started_at + interval '4 s') from job, server where blocked_count > 0";
+        let stopped = "select (job_key, attempt_count, next_attempt_at > started_at + interval '4 s') from tailcar_job_detail, server where blocked_count > 0";
         assert_eq!((text(&db, stopped).await.as_str(), service.calls()), ("(hangs,1,t)", 5));
     }
 
@@ -174,6 +174,6 @@ async fn events_are_sent_again_after_the_server_has_gone_silent(db: PgPool) {
     network.swallow();
     drop(lock);
 
-    until_true(&db, "select status = 'PUBLISHED' from outbox_event").await;
+    until_true(&db, "select status = 'PUBLISHED' from integration_event").await;
     worker.stop().await;
 }

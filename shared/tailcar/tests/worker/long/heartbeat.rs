@@ -41,5 +41,5 @@ async fn row_that_is_locked_and_removed_costs_no_lease_and_comes_back(db: PgPool
     until_true(&db, "select started_at < seen_at - interval '2 s' from tailcar_worker").await;
     service.answer();
     worker.stop().await;
-    assert_eq!(text(&db, "select (status, attempt_count) from job").await, "(SUCCEEDED,1)");
+    assert_eq!(text(&db, "select (status, attempt_count) from jobs").await, "(SUCCEEDED,1)");
 }

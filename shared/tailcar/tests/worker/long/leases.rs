@@ -5,7 +5,7 @@ use tailcar::{FinishMode, Handler, Isolation};
 
 use crate::worker::fixtures::*;
 
-const ATTEMPTS: &str = "select attempt_count from job";
+const ATTEMPTS: &str = "select attempt_count from jobs";
 
 #[testkit::test(OwnSchema)]
 async fn job_that_lasts_many_leases_runs_once_although_its_pool_is_exhausted(db: PgPool) {
@@ -32,8 +32,9 @@ async fn lease_is_renewed_while_a_handler_blocks_the_only_thread(db: PgPool) {
     let seen = Arc::clone(&left);
     let block = async move |_: Job<Call>| {
         std::thread::sleep(3 * LEASE);
-        let query =
-            sqlx::query_scalar::<_, bool>("select lease_until > created_at + interval '3 s' from job");
+        let query = sqlx::query_scalar::<_, bool>(
+            "select lease_until > created_at + interval '3 s' from tailcar_job_detail",
+        );
         seen.set(query.fetch_one(&own).await?).unwrap();
         anyhow::Ok(())
     };
@@ -107,7 +108,7 @@ async fn isolated_transaction_runs_once_although_its_job_was_locked_when_it_was_
     let worker = Running::spawn(Worker::new(pool(&db, 4), || Pipeline::new().handler(slow)).lease(LEASE));
     preparing.until_called(1).await;
     let mut holder = db.begin().await.unwrap();
-    sqlx::query("select from job for no key update").execute(&mut *holder).await.unwrap();
+    sqlx::query("select from outbox for no key update").execute(&mut *holder).await.unwrap();
 
     preparing.answer();
     tokio::time::sleep(LEASE / 3).await;
@@ -124,7 +125,7 @@ async fn cancellation_and_takeover_each_stop_the_handler(db: PgPool) {
     let worker = Running::spawn(service.worker(&db));
     let losses = [
         "select tailcar_cancel_job(job_id) from job",
-        "update job set claimed_by = gen_random_uuid(), lease_until = now() + interval '1 h' where status = 'CLAIMED'",
+        "update outbox set claimed_by = gen_random_uuid(), lease_until = now() + interval '1 h' where status = 'CLAIMED'",
     ];
     for (number, loss) in (1..).zip(losses) {
         add(&db, Call {}, 1).await;
@@ -135,7 +136,7 @@ async fn cancellation_and_takeover_each_stop_the_handler(db: PgPool) {
         service.until_over(number).await;
     }
     worker.stop().await;
-    assert_eq!(text(&db, "select string_agg(status, ' ' order by status) from job").await, "CLAIMED DEAD");
+    assert_eq!(text(&db, "select string_agg(status, ' ' order by status) from jobs").await, "CLAIMED DEAD");
 }
 
 #[testkit::test(OwnSchema)]
@@ -152,7 +153,7 @@ async fn jobs_of_a_worker_that_has_vanished_all_run_again_side_by_side(db: PgPoo
     other.answer();
     until_true(&db, ALL_DONE).await;
     second.stop().await;
-    assert_eq!(text(&db, "select bool_and(attempt_count = 2) from job").await, "true");
+    assert_eq!(text(&db, "select bool_and(attempt_count = 2) from jobs").await, "true");
 }
 
 #[testkit::test(OwnSchema)]
@@ -170,9 +171,9 @@ async fn jobs_of_a_worker_that_has_vanished_overtake_a_backlog(db: PgPool) {
     let second =
         Running::spawn(Worker::new(pool(&db, 4), move || Pipeline::new().external(slow)).lease(LEASE));
 
-    until_true(&db, "select count(*) >= 10 from job where attempt_count = 2").await;
+    until_true(&db, "select count(*) >= 10 from jobs where attempt_count = 2").await;
     second.stop().await;
-    assert_eq!(text(&db, "select count(*) > 500 from job where status = 'PENDING'").await, "true");
+    assert_eq!(text(&db, "select count(*) > 500 from jobs where status = 'PENDING'").await, "true");
 }
 
 #[testkit::test(OwnSchema)]
@@ -182,12 +183,12 @@ async fn new_worker_shares_its_slots_between_crashed_jobs_and_a_backlog_of_long_
     let first = Running::spawn(service.worker(&db).lease(LEASE));
     service.until_called(10).await;
     first.task.abort();
-    until_true(&db, "select max(next_attempt_at) < now() - interval '1 s' from outbox_event").await;
+    until_true(&db, "select max(lease_until) < now() - interval '1 s' from outbox").await;
 
     let second = Running::spawn(other.worker(&db).lease(8 * LEASE));
 
     other.until_called(10).await;
-    assert_eq!(text(&db, "select count(*) from job where attempt_count = 2").await, "5");
+    assert_eq!(text(&db, "select count(*) from jobs where attempt_count = 2").await, "5");
     other.answer();
     second.stop().await;
 }

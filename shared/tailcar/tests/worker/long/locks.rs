@@ -32,7 +32,7 @@ async fn locked_jobs_that_fail_keep_neither_connections_nor_slots_and_are_record
     service.answer();
     execute(&db, "select tailcar_enqueue_job('call', key => 'next', destination => 'calls')").await;
 
-    until_true(&db, "select status = 'SUCCEEDED' from job where job_key = 'next'").await;
+    until_true(&db, "select status = 'SUCCEEDED' from jobs where job_key = 'next'").await;
     let statements = statements_a_second(&network).await;
     assert!(statements <= 20 + POLLS_AFTER_A_JOB, "{statements}");
     assert_eq!(text(&db, WAITING).await, "0");
@@ -69,18 +69,17 @@ async fn lease_that_ends_under_a_lock_stays_with_its_holder(db: PgPool) {
     service.until_called(1).await;
     let rival = Running::spawn(service.worker(&db).lease(lease));
     let writer = db.begin_with(CANCEL_ALL).await.unwrap();
-    until_true(&db, "select lease_until < now() - interval '3 s' from job").await;
+    until_true(&db, "select lease_until < now() - interval '3 s' from tailcar_job_detail").await;
 
     network.go_down();
     writer.rollback().await.unwrap();
-    execute(&db, "update outbox_event set next_attempt_at = now()").await;
-    until_true(&db, "select lease_until > now() - interval '3 s' from job").await;
+    until_true(&db, "select lease_until > now() - interval '3 s' from tailcar_job_detail").await;
     network.come_up();
 
     service.answer();
     until_true(&db, ALL_DONE).await;
     tokio::join!(holder.stop(), rival.stop());
-    assert_eq!(text(&db, "select attempt_count from job").await, "1");
+    assert_eq!(text(&db, "select attempt_count from jobs").await, "1");
 }
 
 /// With more jobs, a busy machine could use up the time that a shutdown has.
@@ -93,7 +92,7 @@ async fn shutdown_releases_many_jobs_in_a_few_statements(db: PgPool) {
 
     worker.stop().await;
 
-    let released = "select (count(*), count(distinct xmin::text) <= 20) from job where (status, attempt_count) = ('RETRY', 0)";
+    let released = "select (count(*), count(distinct xmin::text) <= 20) from outbox where (status, attempt_count) = ('RETRY', 0)";
     assert_eq!(text(&db, released).await, "(100,t)");
 }
 
@@ -171,13 +170,13 @@ async fn finish_statement_of_an_only_attempt_waits_for_a_lock_but_never_deadlock
         execute(&db, "delete from job").await;
         add(&db, Once {}, 1).await;
         service.until_called(round).await;
-        let mut holder = db.begin_with("begin; select from job for update").await.unwrap();
+        let mut holder = db.begin_with("begin; select from outbox for update").await.unwrap();
         service.answers.add_permits(1);
         until_true(&db, has_waited).await;
         sqlx::raw_sql(holder_writes).execute(&mut *holder).await.unwrap();
         holder.commit().await.unwrap();
 
-        until_true(&db, &format!("select status = '{end}' from job")).await;
+        until_true(&db, &format!("select status = '{end}' from jobs")).await;
     }
 
     assert_eq!(text(&db, "select paid from account").await, "1");

@@ -35,9 +35,9 @@ async fn stuck_transactions_leave_a_place_to_another_destination_and_their_backl
     add(&db, Call {}, 5).await;
     add(&db, Once {}, 1).await;
 
-    until_true(&db, "select status = 'SUCCEEDED' from job where job_type = 'once'").await;
+    until_true(&db, "select status = 'SUCCEEDED' from jobs where job_type = 'once'").await;
     sleep(LEASE).await;
-    assert_eq!(text(&db, "select count(*) from job where status = 'PENDING'").await, "7");
+    assert_eq!(text(&db, "select count(*) from jobs where status = 'PENDING'").await, "7");
     service.answer();
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
@@ -67,8 +67,7 @@ async fn job_that_kills_its_worker_costs_each_other_two_attempts_at_most_and_is_
             }
         }
     };
-    let all_ended =
-        "select bool_and(finished_at is not null) and bool_or(last_error ~ '^it kills its process') from job";
+    let all_ended = "select bool_and(finished_at is not null) and bool_or(last_error ~ '^it kills its process') from jobs";
 
     tokio::select! {
         () = restart_after_each_crash => {}
@@ -76,7 +75,7 @@ async fn job_that_kills_its_worker_costs_each_other_two_attempts_at_most_and_is_
     }
 
     let spared =
-        "select count(*) from job where job_type = 'call' and status = 'SUCCEEDED' and attempt_count <= 3";
+        "select count(*) from jobs where job_type = 'call' and status = 'SUCCEEDED' and attempt_count <= 3";
     assert_eq!(text(&db, spared).await, "3");
 }
 
@@ -93,7 +92,7 @@ async fn suspect_holds_back_a_last_attempt_for_ten_leases_another_suspect_for_lo
     db: PgPool,
 ) {
     add(&db, Call {}, 2).await;
-    let crash = "update job set status = 'CLAIMED', attempt_count = attempt_count + 1, claimed_by = gen_random_uuid(),
+    let crash = "update outbox set status = 'CLAIMED', attempt_count = attempt_count + 1, claimed_by = gen_random_uuid(),
                                 lease_until = now();";
     execute(&db, &crash.repeat(2)).await;
     let service = Service::silent();
@@ -109,9 +108,9 @@ async fn suspect_holds_back_a_last_attempt_for_ten_leases_another_suspect_for_lo
     add(&db, Once {}, 10).await;
     execute(&db, "select tailcar_enqueue_job('ordinary', key => 'ordinary', destination => 'once')").await;
 
-    until_true(&db, "select bool_and(status = 'SUCCEEDED') from job where job_type = 'once'").await;
+    until_true(&db, "select bool_and(status = 'SUCCEEDED') from jobs where job_type = 'once'").await;
     worker.stop().await;
-    let unhindered = "select job_key from job where finished_at < (select max(failed_at) + interval '10 s' from job_failure)";
+    let unhindered = "select job_key from jobs where finished_at < (select max(failed_at) + interval '10 s' from job_failure)";
     assert_eq!((text(&db, unhindered).await.as_str(), service.calls()), ("ordinary", 1));
 }
 
@@ -168,8 +167,8 @@ async fn apply_that_never_gets_its_lock_is_given_back(db: PgPool) {
     add(&db, Call {}, 1).await;
     let worker = Running::spawn(Worker::new(pool(&db, 3), || Pipeline::new().handler(Locked)).lease(LEASE));
 
-    until_true(&db, "select blocked_count > 0 from job").await;
+    until_true(&db, "select blocked_count > 0 from tailcar_job_detail").await;
 
     worker.stop().await;
-    assert_eq!(text(&db, "select attempt_count from job").await, "0");
+    assert_eq!(text(&db, "select attempt_count from jobs").await, "0");
 }

@@ -38,7 +38,7 @@ async fn add_cases(db: &PgPool) {
 async fn assert_verdicts(db: &PgPool) {
     for (key, has_ended) in CASES {
         let verdict = format!(
-            "select coalesce(dead_reason || attempt_count, status) from job where job_key = $${key}$$"
+            "select coalesce(dead_reason || attempt_count, status) from jobs where job_key = $${key}$$"
         );
         assert_eq!(text(db, &verdict).await, if has_ended { "TRANSACTION_ENDED1" } else { "RETRY" }, "{key}");
     }
@@ -54,7 +54,7 @@ mod needs_session {
         let jobs = || Pipeline::new().transaction(run_key).timeout("call", 2 * LEASE);
         let worker = Running::spawn(Worker::new(pool(&db, 16), jobs));
 
-        until_true(&db, "select count(last_error) = 8 from job").await;
+        until_true(&db, "select count(last_error) = 8 from jobs").await;
 
         worker.stop().await;
         assert_verdicts(&db).await;
@@ -79,7 +79,10 @@ mod needs_session {
         let engine =
             &Engine::with_own_pool(pool(&db, 20), Inbox::default(), tailcar::transaction(run_key), limits);
         let bodies: Vec<String> =
-            sqlx::query_scalar("select body from outbox_event").fetch_all(&db).await.unwrap();
+            sqlx::query_scalar("select tailcar_message(1, job_type, job_id, redrive_generation) from outbox")
+                .fetch_all(&db)
+                .await
+                .unwrap();
 
         // The deadlines are apart, since each leaves only half a second for the check.
         let invoke = |(body, number)| {

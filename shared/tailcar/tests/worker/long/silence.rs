@@ -87,8 +87,11 @@ async fn work_through_silence(db: &PgPool, network: &Network) {
         execute(db, "select tailcar_publish('audit.fifo', 'x', ordering_key => 'a')").await;
         worker.until_health("200 running").await;
         until_true(db, ALL_DONE).await;
-        until_true(db, "select bool_and(status = 'PUBLISHED') from outbox_event where destination ~ 'audit'")
-            .await;
+        until_true(
+            db,
+            "select bool_and(status = 'PUBLISHED') from integration_event where destination ~ 'audit'",
+        )
+        .await;
     };
 
     Box::pin(work()).await;

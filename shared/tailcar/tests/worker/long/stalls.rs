@@ -51,16 +51,16 @@ async fn stall_of_commits_ends_no_job_although_a_rival_is_back_first() {
     let (_, rival) = primary.worker(&service, lease).await;
     sleep(lease / 2).await;
     primary.wait_for_standby("away").await;
-    until_true(db, "select bool_and(lease_until < now() - interval '8 s') from job").await;
+    until_true(db, "select bool_and(lease_until < now() - interval '8 s') from tailcar_job_detail").await;
 
     of_holder.go_down();
     primary.wait_for_standby("").await;
-    until_true(db, "select bool_and(send_round > 1) from outbox_event").await;
+    until_true(db, "select bool_and(send_round > 1) from outbox").await;
     sleep(LEASE).await;
     of_holder.come_up();
 
     service.answer();
-    until_true(db, "select bool_and(finished_at is not null) from job").await;
+    until_true(db, "select bool_and(finished_at is not null) from jobs").await;
     tokio::join!(holder.stop(), rival.stop());
     assert_eq!((text(db, ALL_DONE).await.as_str(), service.calls()), ("true", 3));
 }
@@ -90,5 +90,5 @@ async fn claim_whose_commit_stalls_keeps_its_connection_and_its_jobs_run_at_thei
     until_true(db, ALL_DONE).await;
     worker.until_health("200").await;
     worker.stop().await;
-    assert_eq!((text(db, "select max(attempt_count) from job").await.as_str(), service.calls()), ("1", 31));
+    assert_eq!((text(db, "select max(attempt_count) from jobs").await.as_str(), service.calls()), ("1", 31));
 }

@@ -89,7 +89,7 @@ async fn job_inherits_neither_settings_nor_isolation_nor_time_from_the_one_befor
 
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
-    let unspoilt = "select count(*) from job join effect using (job_id)
+    let unspoilt = "select count(*) from jobs join effect using (job_id)
                      where coalesce(tenant, '') = '' and began_at > enqueued_at and last_error is null
                        and (isolation = 'repeatable read') = (job_type = 'isolated')";
     assert_eq!(text(&db, unspoilt).await, "40");
@@ -107,16 +107,16 @@ async fn jobs_share_transactions_and_one_that_fails_or_commits_costs_the_others_
         add_many(&db, "shared", 11, &format!("case n when 5 then '{statement}' end")).await;
         until_true(
             &db,
-            "select bool_and(status = 'SUCCEEDED' or job_key || last_error is not null) from job",
+            "select bool_and(status = 'SUCCEEDED' or job_key || last_error is not null) from jobs",
         )
         .await;
     }
 
     worker.stop().await;
     let at_first_attempt =
-        "select count(*) from job join effect using (job_id) where job_key is null and attempt_count = 1";
+        "select count(*) from jobs join effect using (job_id) where job_key is null and attempt_count = 1";
     assert_eq!(text(&db, at_first_attempt).await, "230");
-    assert_eq!(text(&db, "select count(*) from job where dead_reason = 'TRANSACTION_ENDED'").await, "2");
+    assert_eq!(text(&db, "select count(*) from jobs where dead_reason = 'TRANSACTION_ENDED'").await, "2");
 }
 
 #[testkit::test(OwnSchema)]
@@ -128,12 +128,12 @@ async fn job_that_has_waited_for_a_connection_starts_after_no_pause_expiry_or_sh
     }
     const FOUR: &str =
         "select tailcar_enqueue_in_group('a', 'call', destination => 'calls') from generate_series(1, 4)";
-    const SKIPPED: &str = "select count(*) = 3 from job where last_error ~ '^not started' and attempt_count + blocked_count = 0";
+    const SKIPPED: &str = "select count(*) = 3 from tailcar_job_detail where last_error ~ '^not started' and attempt_count + blocked_count = 0";
     let pause_group = "select tailcar_enqueue_in_group('a', 'call', destination => 'calls', run_at => now() + interval '1 h');
                        set constraints all immediate;
                        update tailcar_turn set state = 'pausing' where wake_at > now()";
     let pause = "update lane set pause_count = 1, paused_until = now() + interval '1 h'";
-    for obstacle in [None, Some("update job set max_age = '1 ms'"), Some(pause_group), Some(pause)] {
+    for obstacle in [None, Some("update outbox set max_age = '1 ms'"), Some(pause_group), Some(pause)] {
         execute(&db, &format!("delete from job; {FOUR}")).await;
         let service = Service::silent();
         let slow = Arc::clone(&service);
@@ -180,9 +180,9 @@ async fn only_attempt_is_not_claimed_before_it_has_a_connection(db: PgPool) {
     let worker = Running::spawn(Worker::new(pool(&db, 4), jobs).lease(LEASE));
     service.until_called(2).await;
 
-    until_true(&db, "select max(lease_until - created_at) > interval '3 s' from job").await;
+    until_true(&db, "select max(lease_until - created_at) > interval '3 s' from tailcar_job_detail").await;
 
-    assert_eq!(text(&db, "select sum(attempt_count) from job").await, "2");
+    assert_eq!(text(&db, "select sum(attempt_count) from jobs").await, "2");
     service.answer();
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
@@ -199,12 +199,12 @@ async fn claim_of_an_only_attempt_waits_for_the_disk_and_weakens_no_setting(db: 
         )
         .await;
         let claim = format!(
-            "begin; set local synchronous_commit = {setting}; select tailcar_claim('pay', body, '1 min') from outbox_event"
+            "begin; set local synchronous_commit = {setting}; select tailcar_claim('pay', tailcar_message(1, 'pay', job_id, 0), '1 min') from job"
         );
         let mut tx = db.begin_with(AssertSqlSafe(claim)).await.unwrap();
 
         let at_commit = sqlx::query_scalar(
-            "select current_setting('synchronous_commit') from job where status = 'CLAIMED'",
+            "select current_setting('synchronous_commit') from jobs where status = 'CLAIMED'",
         );
         let at_commit: String = at_commit.fetch_one(&mut *tx).await.unwrap();
 

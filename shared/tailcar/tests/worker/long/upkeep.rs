@@ -5,10 +5,11 @@ use tailcar::Limit;
 use crate::worker::fixtures::*;
 use crate::worker::log::LOG;
 
-const LOSE: &str = "update outbox_event set status = 'PUBLISHED', published_at = now() - interval '2 h'
+const LOSE: &str = "update outbox set send_at = null, sent_at = now() - interval '2 h'
                      where job_id in (select job_id from job where job_key is not null);
-                    update job set enqueued_at = enqueued_at - interval '2 h', next_attempt_at = now() - interval '2 h'";
-const REQUEUED: &str = "select string_agg(job_key, ' ' order by job_key) from job where requeue_count > 0";
+                    update outbox set enqueued_at = enqueued_at - interval '2 h', next_attempt_at = now() - interval '2 h'";
+const REQUEUED: &str =
+    "select string_agg(job_key, ' ' order by job_key) from tailcar_job_detail where requeue_count > 0";
 
 #[testkit::test(OwnSchema)]
 async fn one_worker_looks_for_lost_jobs_a_few_pages_at_a_time_and_another_takes_over(db: PgPool) {
@@ -63,7 +64,7 @@ async fn two_workers_give_each_tick_one_job_also_those_that_they_have_missed(db:
                   from (select tick - lag(tick) over (order by tick) as gap
                           from job, cast(substr(job_key, 6) as timestamptz) as tick) as ticks";
     assert_eq!(text(&db, gaps).await, "00:01:00");
-    assert_eq!(text(&db, "select count(finished_at) from job").await, service.calls().to_string());
+    assert_eq!(text(&db, "select count(finished_at) from jobs").await, service.calls().to_string());
 }
 
 #[testkit::test(OwnSchema)]

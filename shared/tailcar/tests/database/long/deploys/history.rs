@@ -141,7 +141,7 @@ impl History {
         }
         let death = format!(
             "delete from job; select tailcar_enqueue_job('{name}');
-             update job set status = 'DEAD', dead_reason = 'REFUSED', finished_at = now()"
+             select tailcar_record_death(outbox, 'REFUSED', null) from outbox"
         );
         execute(&self.db, &death).await;
         let failure_job = self.running[at].iter().rev().find_map(|declared| declared.failure_job);
@@ -149,7 +149,8 @@ impl History {
             texts(&self.db, "select job_type from job where death is not null").await,
             failure_job.as_slice()
         );
-        let attempts = texts(&self.db, "select max_attempts::text from job where death is null").await;
+        let attempts =
+            texts(&self.db, "select max_attempts::text from tailcar_job_detail where death is null").await;
         assert_eq!(attempts, [last.max_attempts.to_string()]);
     }
 

@@ -157,9 +157,9 @@ async fn audit_log_has_the_limit_of_a_migrator_and_the_retention_of_a_stack(db: 
 async fn stack_keeps_jobs_for_the_longer_retention_of_workers_until_it_runs_their_destinations(db: PgPool) {
     let clean_up =
         async || janitor::run(&db, &Retention::default(), TimeLeft::lasting(STACK_HOLDS)).await.unwrap().jobs;
-    let old_job = "select tailcar_enqueue_job('mail'); delete from outbox_event;
-                   update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() - interval '60 days'";
-    execute(&db, old_job).await;
+    execute(&db, "select tailcar_enqueue_job('mail')").await;
+    testkit::jobs::succeed_where(&db, "true").await;
+    execute(&db, "update job_success set finished_at = now() - interval '60 days'").await;
     worker(&db, ONE, &["mail"]).await.end(&db).await.unwrap();
     assert_eq!(clean_up().await, 0);
 

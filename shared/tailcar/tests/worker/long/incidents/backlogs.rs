@@ -6,7 +6,7 @@ use super::*;
 
 const A_MINUTE_PASSES: &str = "update tailcar_backlog set measured_at = measured_at - interval '1 min'";
 const IS_RUNNING: &str = "select state = 'running' from tailcar_worker";
-const JOBS_ARE_A_MINUTE_OLDER: &str = "update job set enqueued_at = enqueued_at - interval '1 min'";
+const JOBS_ARE_A_MINUTE_OLDER: &str = "update outbox set enqueued_at = enqueued_at - interval '1 min'";
 
 #[derive(Clone, Serialize, Deserialize)]
 struct MovedReset {}
@@ -28,7 +28,7 @@ async fn backlog_is_a_problem_while_it_keeps_growing_and_none_while_it_drains(db
         assert_eq!(problems(&db).await, [""; 0]);
         execute(&db, &format!("{flood}; {A_MINUTE_PASSES}; {JOBS_ARE_A_MINUTE_OLDER}")).await;
         throughput::record(&db).await.unwrap();
-        until_true(&db, "select count(*) = 4 from job where status = 'CLAIMED'").await;
+        until_true(&db, "select count(*) = 4 from jobs where status = 'CLAIMED'").await;
     }
 
     let summary = "growing: calls has a backlog of 4,000 jobs, growing by ";
@@ -41,7 +41,7 @@ async fn backlog_is_a_problem_while_it_keeps_growing_and_none_while_it_drains(db
 
     assert!(problem.contains("whether they have become slower"), "{problem}");
     service.answer();
-    until_true(&db, "select count(*) > 100 from job where status = 'SUCCEEDED'").await;
+    until_true(&db, "select count(*) > 100 from jobs where status = 'SUCCEEDED'").await;
     execute(&db, A_MINUTE_PASSES).await;
     expect_cure(&db, "growing", &problem).await;
     worker.stop().await;
@@ -56,7 +56,7 @@ async fn campaign_is_healthy_while_it_drains_and_behind_once_it_does_not(db: PgP
     until_true(&db, IS_RUNNING).await;
     let minute = async |jobs: usize, left: u32| {
         service.answers.add_permits(jobs);
-        until_true(&db, &format!("select count(*) = {left} from job where finished_at is null")).await;
+        until_true(&db, &format!("select count(*) = {left} from jobs where finished_at is null")).await;
         execute(&db, A_MINUTE_PASSES).await;
         throughput::record(&db).await.unwrap();
     };
@@ -82,7 +82,11 @@ async fn jobs_that_pile_up_behind_a_rate_are_healthy(db: PgPool) {
 
     for _ in 0..6 {
         add(&db, Call {}, 100).await;
-        until_true(&db, "select count(*) = 0 from job where finished_at is null and ready_at is null").await;
+        until_true(
+            &db,
+            "select count(*) = 0 from tailcar_job_detail where finished_at is null and not is_parked",
+        )
+        .await;
         execute(&db, &format!("{HAVE_WAITED}; {A_MINUTE_PASSES}")).await;
         assert_healthy(&db).await;
     }
@@ -102,7 +106,7 @@ async fn type_that_waits_behind_a_draining_campaign_is_named_with_the_campaign(d
         let are_running = "count(*) filter (where status = 'CLAIMED') = 2";
         until_true(
             &db,
-            &format!("select count(*) = {left} and {are_running} from job where finished_at is null"),
+            &format!("select count(*) = {left} and {are_running} from jobs where finished_at is null"),
         )
         .await;
         execute(&db, A_MINUTE_PASSES).await;

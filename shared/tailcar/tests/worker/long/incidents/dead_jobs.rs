@@ -49,7 +49,7 @@ async fn job_whose_handler_was_wrong_writes_its_rows_once_after_a_fix_and_a_redr
         execute(&db, "delete from job; delete from effect").await;
         let worker = Running::spawn(writing(&db, reason));
         execute(&db, "select tailcar_enqueue_job('call', destination => 'calls', max_attempts => 1)").await;
-        until_true(&db, &format!("select dead_reason = '{reason}' from job")).await;
+        until_true(&db, &format!("select dead_reason = '{reason}' from jobs")).await;
         let problem = expect_problem(&db, &[advice]).await;
 
         let worker = deploy(worker, writing(&db, "none")).await;
@@ -75,9 +75,8 @@ async fn job_that_has_waited_for_too_long_runs_after_a_redrive(db: PgPool) {
     ] {
         let died = format!(
             "select tailcar_enqueue_job('call', destination => 'calls');
-             update job set status = 'DEAD', dead_reason = '{reason}', finished_at = now(), max_age = '1 h',
-                            enqueued_at = now() - interval '2 h'
-              where finished_at is null"
+             update outbox set max_age = '1 h', enqueued_at = now() - interval '2 h';
+             select tailcar_record_death(outbox, '{reason}', null) from outbox"
         );
         execute(&db, &died).await;
         let problem = expect_problem(&db, &[advice]).await;
@@ -94,7 +93,7 @@ async fn job_that_has_waited_for_too_long_runs_after_a_redrive(db: PgPool) {
 async fn dead_job_of_a_removed_destination_is_copied_and_not_redriven(db: PgPool) {
     let worker = failing(&db, || Failure::permanent("NO_SUCH_CUSTOMER", "cus_17"));
     add(&db, Call {}, 1).await;
-    until_true(&db, &format!("select {IS_DEAD} from job")).await;
+    until_true(&db, &format!("select {IS_DEAD} from tailcar_job_detail")).await;
     assert_eq!(preview(&db, "redrive", IS_DEAD).await["notes"], Value::Null);
     let worker = deploy(worker, after_the_move(&db)).await;
     execute(&db, "update tailcar_limit set held_until = now() where destination = 'calls'").await;
@@ -129,7 +128,7 @@ async fn event_that_was_too_large_is_sent_after_its_queue_allows_more_and_a_redr
 
     sqs.set_queue_attributes().queue_url(&url).attributes(MaximumMessageSize, "4096").send().await.unwrap();
     act(&db, "redrive", IS_DEAD).await;
-    until_true(&db, "select status = 'PUBLISHED' from outbox_event").await;
+    until_true(&db, "select status = 'PUBLISHED' from integration_event").await;
     expect_cure(&db, "dead_jobs", &problem).await;
     worker.stop().await;
 }

@@ -54,7 +54,7 @@ async fn events_for_a_missing_queue_are_sent_once_it_exists(db: PgPool) {
     let problem = expect_problem(&db, &["Nothing can be sent to audit", "that its queue exists"]).await;
 
     create().await;
-    until_true(&db, "select status = 'PUBLISHED' from outbox_event").await;
+    until_true(&db, "select status = 'PUBLISHED' from integration_event").await;
     expect_cure(&db, "blocked", &problem).await;
     worker.stop().await;
 }

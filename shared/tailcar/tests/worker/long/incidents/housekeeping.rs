@@ -50,7 +50,7 @@ async fn sequence_that_is_behind_is_raised_by_migrating(db: PgPool) {
     let worker = Running::spawn(Service::quick().worker(&db));
     add(&db, Call {}, 3).await;
     until_true(&db, ALL_DONE).await;
-    execute(&db, "select setval('outbox_event_sequence_seq', 1, false)").await;
+    execute(&db, "select setval('tailcar_order_seq', 1, false)").await;
 
     let problem = expect_problem(&db, &["A sequence is behind its rows"]).await;
 

@@ -63,9 +63,9 @@ async fn type_that_fails_among_good_ones_is_named_with_its_error_and_fires_the_a
 async fn type_with_long_backoffs_stays_failing_between_its_attempts(db: PgPool) {
     let worker = Running::spawn(with_resets(&Service::quick(), &db));
     add(&db, Reset {}, 5).await;
-    until_true(&db, "select bool_and(status = 'RETRY') from job").await;
+    until_true(&db, "select bool_and(status = 'RETRY') from jobs").await;
     worker.stop().await;
-    execute(&db, "update job set next_attempt_at = now() + interval '1 hour'").await;
+    execute(&db, "update outbox set next_attempt_at = now() + interval '1 hour'").await;
     execute(&db, "update job_failure set failed_at = failed_at - interval '10 min'").await;
     execute(&db, "truncate tailcar_throughput, tailcar_type_throughput").await;
 
@@ -87,15 +87,14 @@ async fn only_job_of_a_type_that_fails_beside_good_types_is_a_problem_after_a_qu
     add(&db, Call {}, 50).await;
     until_true(&db, ALL_DONE).await;
     add(&db, Reset {}, 1).await;
-    let retry_now = "update job set next_attempt_at = now() where status = 'RETRY';
-                     update outbox_event set next_attempt_at = now() where status = 'NEW'";
+    let retry_now = "update outbox set next_attempt_at = now(), send_at = now(), hidden_until = null where status = 'RETRY'";
     until(async || {
         execute(&db, retry_now).await;
         text(&db, "select count(*) >= 6 from job_failure").await == "true"
     })
     .await;
     add(&db, Call {}, 50).await;
-    until_true(&db, "select count(*) = 1 from job where finished_at is null").await;
+    until_true(&db, "select count(*) = 1 from jobs where finished_at is null").await;
     assert_healthy(&db).await;
 
     execute(&db, HAVE_WAITED).await;
@@ -104,10 +103,10 @@ async fn only_job_of_a_type_that_fails_beside_good_types_is_a_problem_after_a_qu
     assert!(metric(&worker, "longest_wait_seconds").await >= 1_200);
     until(async || metric(&worker, "queue_latency_seconds").await == 0).await;
 
-    execute(&db, "update job set max_attempts = attempt_count + 1 where finished_at is null").await;
+    execute(&db, "update outbox set max_attempts = attempt_count + 1").await;
     until(async || {
         execute(&db, retry_now).await;
-        text(&db, "select bool_or(status = 'DEAD') from job").await == "true"
+        text(&db, "select bool_or(status = 'DEAD') from jobs").await == "true"
     })
     .await;
 
@@ -119,7 +118,7 @@ async fn only_job_of_a_type_that_fails_beside_good_types_is_a_problem_after_a_qu
 async fn type_without_a_handler_is_a_problem_once_a_deploy_should_be_over(db: PgPool) {
     let worker = Running::spawn(Service::quick().worker(&db));
     add(&db, Reset {}, 2).await;
-    until_true(&db, "select bool_and(status = 'RETRY') from job").await;
+    until_true(&db, "select bool_and(status = 'RETRY') from jobs").await;
     assert_healthy(&db).await;
 
     execute(&db, HAVE_WAITED).await;
@@ -144,7 +143,7 @@ async fn jobs_that_a_release_cannot_read_run_after_a_rollback(db: PgPool) {
     let changed = || Pipeline::new().external(async |_: Job<ChangedCall>| anyhow::Ok(()));
     let worker = Running::spawn(Worker::new(pool(&db, 4), changed));
     add(&db, Call {}, 2).await;
-    until_true(&db, "select bool_and(status = 'RETRY') from job").await;
+    until_true(&db, "select bool_and(status = 'RETRY') from jobs").await;
     execute(&db, HAVE_WAITED).await;
 
     let problem = expect_problem(&db, &["missing field `number`", "Roll back"]).await;
@@ -168,7 +167,7 @@ async fn job_that_runs_far_longer_than_its_type_is_named_with_its_time_and_its_w
     add(&db, Call {}, 1).await;
     until_true(&db, "select job_ids <> '{}' from tailcar_worker").await;
 
-    let id = text(&db, "select job_id from job where finished_at is null").await;
+    let id = text(&db, "select job_id from jobs where finished_at is null").await;
     let summary = format!("long_running: The call job {id:.12} has been running for 3 min");
     let process = format!("(process {})", std::process::id());
     let problem = expect_problem(&db, &[&summary, &process, "cancel it", "redrive it by its id"]).await;
@@ -193,12 +192,12 @@ async fn jobs_of_an_hour_are_healthy_from_the_first_on(db: PgPool) {
     for round in 1..=2 {
         add(&db, Call {}, 10).await;
         service.until_called(10 * round).await;
-        execute(&db, "update job set enqueued_at = now() - interval '1 hour'").await;
+        execute(&db, "update outbox set enqueued_at = now() - interval '1 hour'").await;
         assert_healthy(&db).await;
         service.answers.add_permits(10);
         until_true(&db, ALL_DONE).await;
     }
 
-    assert_eq!(text(&db, "select min(ran_ms) / 60000 from job").await, "60");
+    assert_eq!(text(&db, "select min(ran_ms) / 60000 from jobs").await, "60");
     worker.stop().await;
 }

@@ -18,7 +18,7 @@ use tailcar::repair::operator::privileged::Permission;
 
 use crate::worker::fixtures::*;
 
-const HAVE_WAITED: &str = "update job set enqueued_at = enqueued_at - interval '20 min'";
+const HAVE_WAITED: &str = "update outbox set enqueued_at = enqueued_at - interval '20 min'";
 
 async fn json(db: &PgPool, path: &str) -> Value {
     let response = get(&tailcar::api::direct(db.clone()), path).await;
@@ -78,7 +78,7 @@ async fn act(db: &PgPool, action: &str, condition: &str) {
 }
 
 async fn preview(db: &PgPool, action: &str, condition: &str) -> Value {
-    let ids = text(db, &format!("select json_agg(job_id) from job where {condition}")).await;
+    let ids = text(db, &format!("select json_agg(job_id) from tailcar_job_detail where {condition}")).await;
     post(db, json!({ "action": action, "job_ids": serde_json::from_str::<Value>(&ids).unwrap() })).await
 }
 

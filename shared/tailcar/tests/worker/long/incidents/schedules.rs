@@ -47,7 +47,7 @@ async fn skipped_tick_and_expired_tick_each_name_their_schedule(db: PgPool) {
     expect_cure(&db, "skipped_tick", &problem).await;
 
     let late = "select tailcar_enqueue_job('report', key => 'cron:2020-07-01T03:00:00Z');
-                update job set max_age = '1 s', enqueued_at = now() - interval '1 min'";
+                update outbox set max_age = '1 s', enqueued_at = now() - interval '1 min'";
     execute(&db, late).await;
     let expired = format!("A tick of the schedule `{}` of report has expired.", *YEARLY);
     expect_problem(&db, &["dead_jobs: ", &expired]).await;

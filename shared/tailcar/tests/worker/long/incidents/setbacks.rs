@@ -5,9 +5,8 @@ use tailcar::Limit;
 use super::*;
 
 /// Makes waiting jobs due at once, as if their backoffs had passed.
-const BACKOFFS_PASS: &str =
-    "update job set next_attempt_at = now() where status = 'RETRY' and group_name is null;
-                             update outbox_event set next_attempt_at = now() where status = 'NEW'";
+const BACKOFFS_PASS: &str = "update outbox set next_attempt_at = now(), send_at = now(), hidden_until = null
+                              where status = 'RETRY' and turn_group is null";
 
 #[testkit::test(OwnSchema)]
 async fn type_whose_every_attempt_meets_a_lock_is_named_although_it_uses_no_attempt(db: PgPool) {
@@ -25,12 +24,12 @@ async fn type_whose_every_attempt_meets_a_lock_is_named_although_it_uses_no_atte
     add(&db, Call {}, 1).await;
     until(async || {
         execute(&db, BACKOFFS_PASS).await;
-        text(&db, "select blocked_count >= 3 from job").await == "true"
+        text(&db, "select blocked_count >= 3 from tailcar_job_detail").await == "true"
     })
     .await;
     assert_healthy(&db).await;
 
-    execute(&db, "update job set enqueued_at = enqueued_at - interval '6 min'").await;
+    execute(&db, "update outbox set enqueued_at = enqueued_at - interval '6 min'").await;
 
     let problem = expect_problem(
         &db,
@@ -76,7 +75,7 @@ async fn failing_job_that_holds_up_its_ordered_group_is_named_and_no_job_is_read
     worker.until_health("200").await;
     execute(&db, "select count(tailcar_enqueue_in_group('account-7', 'call')) from generate_series(1, 16)")
         .await;
-    until_true(&db, "select bool_or(status = 'RETRY') from job").await;
+    until_true(&db, "select bool_or(status = 'RETRY') from jobs").await;
 
     execute(
         &db,
@@ -84,7 +83,7 @@ async fn failing_job_that_holds_up_its_ordered_group_is_named_and_no_job_is_read
     )
     .await;
 
-    let id = text(&db, "select left(job_id, 12) from job where status <> 'PENDING'").await;
+    let id = text(&db, "select left(job_id, 12) from jobs where status <> 'PENDING'").await;
     let words = [
         "blocked_group: ",
         &id,
@@ -103,7 +102,7 @@ async fn failing_job_that_holds_up_its_ordered_group_is_named_and_no_job_is_read
     act(&db, "run_now", &format!("starts_with(job_id, '{id}')")).await;
     until_true(&db, ALL_DONE).await;
     expect_cure(&db, "blocked_group", &problem).await;
-    let first = text(&db, "select left(job_id, 12) from job order by finished_at limit 1").await;
+    let first = text(&db, "select left(job_id, 12) from jobs order by finished_at limit 1").await;
     assert_eq!(first, id, "the group has kept its order");
     worker.stop().await;
 }
@@ -114,7 +113,7 @@ async fn snoozed_jobs_are_healthy_are_listed_as_snoozed_and_move_no_metric_of_th
         async |_: Job<Call>| Err::<(), _>(Failure::later(Some(Duration::from_hours(8)), "quiet hours"));
     let worker = Running::spawn(Worker::new(pool(&db, 4), move || Pipeline::new().external(snooze)));
     add(&db, Call {}, 5).await;
-    until_true(&db, "select bool_and(status = 'RETRY') from job").await;
+    until_true(&db, "select bool_and(status = 'RETRY') from jobs").await;
 
     execute(&db, HAVE_WAITED).await;
 
@@ -135,7 +134,7 @@ async fn job_that_keeps_pausing_its_destination_stops_doing_so_once_it_is_snooze
     let snooze =
         async |_: Job<Call>| Err::<(), _>(Failure::later(Some(Duration::from_hours(1)), "over its quota"));
     let worker = deploy(worker, Worker::new(pool(&db, 4), move || Pipeline::new().external(snooze))).await;
-    until_true(&db, "select last_ending = 'snoozed' and next_attempt_at > now() + interval '1 min' from job")
+    until_true(&db, "select last_ending = 'snoozed' and next_attempt_at > now() + interval '1 min' from tailcar_job_detail")
         .await;
     expect_cure(&db, "paused", &problem).await;
     worker.stop().await;

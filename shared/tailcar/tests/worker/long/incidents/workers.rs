@@ -16,7 +16,7 @@ async fn killed_worker_is_named_and_its_jobs_are_not_taken_for_hanging(db: PgPoo
     kill(worker).await;
     until_true(
         &db,
-        "select max(lease_until) < now() and max(seen_at) < now() - interval '1 s' from job, tailcar_worker",
+        "select max(lease_until) < now() and max(seen_at) < now() - interval '1 s' from tailcar_job_detail, tailcar_worker",
     )
     .await;
 
@@ -44,11 +44,11 @@ async fn stopped_worker_is_missed_although_its_jobs_expire_before_they_are_late(
     until_true(&db, "select has_stopped from tailcar_worker").await;
     add(&db, Call {}, 3).await;
 
-    execute(&db, "update job set status = 'DEAD', dead_reason = 'EXPIRED', finished_at = now()").await;
+    execute(&db, "select tailcar_record_death(outbox, 'EXPIRED', null) from outbox").await;
 
     let found = problems(&db).await;
     assert!(found[0].starts_with("no_worker: No worker runs calls, and a job expired "), "{found:?}");
-    execute(&db, "update job set finished_at = finished_at - interval '6 min'").await;
+    execute(&db, "update job_death set finished_at = finished_at - interval '6 min'").await;
     expect_problem(&db, &["dead_jobs: ", "check their consumer"]).await;
 }
 
@@ -60,7 +60,7 @@ async fn rolling_deploy_and_a_successor_without_a_row_leave_no_worker_missing(db
     until_true(&db, "select count(*) = 2 from tailcar_worker").await;
     old.stop().await;
     add(&db, Call {}, 5).await;
-    execute(&db, "update job set enqueued_at = enqueued_at - interval '2 min'").await;
+    execute(&db, "update outbox set enqueued_at = enqueued_at - interval '2 min'").await;
     service.until_called(1).await;
     assert_healthy(&db).await;
 
@@ -77,13 +77,13 @@ async fn rolling_deploy_and_a_successor_without_a_row_leave_no_worker_missing(db
 #[testkit::test(OwnSchema)]
 async fn wait_behind_the_suspects_of_a_crash_is_shown_with_its_bound(db: PgPool) {
     add(&db, Call {}, 2).await;
-    let crashed_twice = "update job set status = 'CLAIMED', attempt_count = 2, claimed_by = gen_random_uuid(), lease_until = now()";
+    let crashed_twice = "update outbox set status = 'CLAIMED', attempt_count = 2, claimed_by = gen_random_uuid(), lease_until = now()";
     execute(&db, crashed_twice).await;
     let service = Service::silent();
     let worker = Running::spawn(service.worker(&db).lease(LEASE));
     until_true(&db, "select suspect_id is not null from tailcar_worker").await;
 
-    let id = text(&db, "select left(job_id, 12) from job where attempt_count = 3").await;
+    let id = text(&db, "select left(job_id, 12) from jobs where attempt_count = 3").await;
     let problem = expect_problem(&db, &["suspects: Jobs on ", &id, "for at most 1 min"]).await;
 
     service.answer();
@@ -141,8 +141,7 @@ async fn worker_that_is_stopping_without_a_successor_is_named_and_its_job_is_lef
 async fn worker_that_cannot_record_outcomes_fails_its_health_check_and_is_quoted(db: PgPool) {
     let disk_is_full = "create function full_disk() returns trigger language plpgsql
                             as $$ begin raise disk_full using message = 'no space left on device'; end $$;
-                        create trigger full_disk before update on job for each row when (new.status = 'SUCCEEDED')
-                            execute function full_disk()";
+                        create trigger full_disk before insert on job_success for each row execute function full_disk()";
     execute(&db, disk_is_full).await;
     add(&db, Call {}, 3).await;
     let worker = Running::spawn(Service::quick().worker(&db).concurrency("calls", 1).lease(PATIENT_LEASE));
@@ -152,7 +151,7 @@ async fn worker_that_cannot_record_outcomes_fails_its_health_check_and_is_quoted
     assert!(!problem.contains("ancel"), "{problem}");
     assert!(get(&worker.router, "/pipeline/workers").await.contains(">in trouble<"));
 
-    execute(&db, "drop trigger full_disk on job").await;
+    execute(&db, "drop trigger full_disk on job_success").await;
     until_true(&db, &format!("select ({ALL_DONE}) and state = 'running' from tailcar_worker")).await;
     worker.until_health("200").await;
     worker.stop().await;
@@ -167,7 +166,7 @@ async fn job_that_was_running_in_three_crashes_is_named(db: PgPool) {
         service.until_called(crash).await;
         kill(worker).await;
     }
-    until_true(&db, "select lease_until < now() from job").await;
+    until_true(&db, "select lease_until < now() from tailcar_job_detail").await;
 
     let id = text(&db, "select left(job_id, 12) from job").await;
     let problems = problems(&db).await;
@@ -201,7 +200,7 @@ async fn worker_that_has_most_of_the_failures_is_named_until_it_is_stopped(db: P
     bad.stop().await;
     let elsewhere = "update tailcar_worker set host = 'bad', pid = 7, has_stopped = false, state = 'running' where has_stopped;
                      insert into job_failure (job_id, redrive_generation, attempt, error, ran_on)
-                     select job_id, 0, 1, 'disk full', 'bad (process 7)' from job limit 10";
+                     select job_id, 0, 1, 'disk full', 'bad (process 7)' from tailcar_job_detail limit 10";
     execute(&db, elsewhere).await;
     throughput::record(&db).await.unwrap();
 

@@ -23,13 +23,20 @@ const TABLES: &str = "
     create table effect (job_id text);
     create table ending (id serial, job_id text, status text, reason text, attempts integer, cause text, wait numrange);
     create function note_ending() returns trigger language plpgsql set search_path from current as $$ begin
-        insert into ending values (default, new.job_id, new.status, new.dead_reason, new.attempt_count, new.last_ending,
+        insert into ending values (default, new.job_id, new.status, null, new.attempt_count, new.last_ending,
             numrange(extract(epoch from new.next_attempt_at - clock_timestamp()),
                      extract(epoch from new.next_attempt_at - statement_timestamp()), '[]'));
         return null;
     end $$;
-    create trigger note_ending after update on job for each row
-        when (old.status = 'CLAIMED' and new.status <> 'CLAIMED') execute function note_ending()";
+    create trigger note_ending after update on outbox for each row
+        when (old.status = 'CLAIMED' and new.status <> 'CLAIMED') execute function note_ending();
+    create function note_finish() returns trigger language plpgsql set search_path from current as $$ begin
+        insert into ending (job_id, status, reason, attempts, cause)
+        select job_id, status, dead_reason, attempt_count, last_ending from tailcar_job_detail where job_id = new.job_id;
+        return null;
+    end $$;
+    create trigger note_finish after insert on job_death for each row execute function note_finish();
+    create trigger note_finish after insert on job_success for each row execute function note_finish()";
 const DISCONNECT: &str = "select pg_terminate_backend(pg_backend_pid()), pg_sleep(20)";
 
 #[derive(Default, Deserialize)]

@@ -84,7 +84,7 @@ async fn job_is_retried_until_its_statement_commits_whatever_its_handler_returns
     host.during(&db, handler, until_true(&db, ALL_DONE)).await;
 
     assert_eq!(text(&db, OUTCOMES).await, "SUCCEEDED, attempts 2, rows 1");
-    let error = text(&db, "select last_error from job where job_key = 'drops'").await;
+    let error = text(&db, "select last_error from jobs where job_key = 'drops'").await;
     assert!(error.contains("without committing"), "{error}");
 }
 
@@ -115,7 +115,7 @@ async fn statement_of_a_lost_claim_fails_and_lets_no_row_commit(db: PgPool, host
         let loss = match job.key() {
             Some("cancelled") => "select tailcar_outbox.tailcar_cancel_job($1)",
             _ => {
-                "update job set claimed_by = gen_random_uuid(), attempt_count = 2, lease_until = now() + '1 h' where job_id = $1"
+                "update outbox set claimed_by = gen_random_uuid(), attempt_count = 2, lease_until = now() + '1 h' where job_id = $1"
             }
         };
         sqlx::query(loss).bind(job.id().as_str()).execute(&own).await.unwrap();
@@ -159,7 +159,7 @@ async fn repeatable_read_that_lasts_several_leases_uses_one_attempt(db: PgPool, 
         anyhow::Ok(tx.commit().await?)
     });
 
-    host.during(&db, handler, until_true(&db, "select finished_at is not null from job")).await;
+    host.during(&db, handler, until_true(&db, "select finished_at is not null from jobs")).await;
 
     assert_eq!(text(&db, OUTCOMES).await, DONE_AT_ONCE);
 }
@@ -176,7 +176,7 @@ async fn statement_that_runs_first_holds_the_job_beyond_its_lease(db: PgPool, ho
         anyhow::Ok(tx.commit().await?)
     });
 
-    host.during(&db, handler, until_true(&db, "select finished_at is not null from job")).await;
+    host.during(&db, handler, until_true(&db, "select finished_at is not null from jobs")).await;
 
     assert_eq!(text(&db, OUTCOMES).await, DONE_AT_ONCE);
 }
@@ -194,10 +194,10 @@ async fn one_grant_lets_a_login_finish(db: PgPool, host: Host) {
         anyhow::Ok(tx.commit().await?)
     });
 
-    host.during(&db, handler, until_true(&db, "select finished_at is not null from job")).await;
+    host.during(&db, handler, until_true(&db, "select finished_at is not null from jobs")).await;
 
     assert_eq!(text(&db, OUTCOMES).await, "SUCCEEDED, attempts 2, rows 1");
-    let error = text(&db, "select last_error from job").await;
+    let error = text(&db, "select last_error from jobs").await;
     assert!(error.contains("permission denied for function tailcar_finish"), "{error}");
 }
 
@@ -205,9 +205,9 @@ async fn handler_that_is_given_a_transaction_gets_no_statement(db: PgPool, host:
     arrange(&db, &["key"]).await;
     let handler = transaction(async |tx: &mut PgConnection, job: Job<Credit>| finish(tx, &job).await);
 
-    host.during(&db, handler, until_true(&db, "select last_error is not null from job")).await;
+    host.during(&db, handler, until_true(&db, "select last_error is not null from jobs")).await;
 
-    let error = text(&db, "select last_error from job").await;
+    let error = text(&db, "select last_error from jobs").await;
     assert!(error.starts_with("only an external handler"), "{error}");
 }
 
@@ -222,8 +222,8 @@ async fn worker_stops_a_handler_with_the_statement_whose_job_another_has_ended(d
     });
     let end_both = "
         select tailcar_outbox.tailcar_cancel_job('credit', 'cancelled');
-        update job set status = 'SUCCEEDED', attempt_count = 2, claimed_by = null, lease_until = null, finished_at = now()
-         where job_key = 'taken over'";
+        update outbox set attempt_count = 2, claimed_by = gen_random_uuid() where job_id in (select job_id from job where job_key = 'taken over');
+        select tailcar_complete_or_fail(job_id, claimed_by, null) from tailcar_job_detail where job_key = 'taken over'";
 
     Host::Worker
         .during(&db, handler, async {
@@ -253,7 +253,7 @@ async fn lambda_keeps_only_the_message_of_the_job_that_hangs_before_its_commit(d
         Limits { start_time_min: LEASE, ..Limits::default() },
     );
     let rows = sqlx::query_as::<_, (String, String)>(
-        "select job_key, body from job join outbox_event using (job_id)",
+        "select job_key, tailcar_message(1, job_type, job_id, redrive_generation) from tailcar_job_detail",
     );
     let rows = rows.fetch_all(&db).await.unwrap();
     let messages: Vec<_> = rows.iter().map(|(key, body)| (key.as_str(), body.clone())).collect();
@@ -261,6 +261,6 @@ async fn lambda_keeps_only_the_message_of_the_job_that_hangs_before_its_commit(d
     let response = engine.consume(inbox::event(&messages), TimeLeft::lasting(5 * LEASE)).await.unwrap();
 
     assert_eq!(inbox::kept(&response), ["hangs before"]);
-    assert_eq!(text(&db, "select status from job where job_key = 'hangs before'").await, "RETRY");
+    assert_eq!(text(&db, "select status from jobs where job_key = 'hangs before'").await, "RETRY");
     assert_eq!(text(&db, "select count(*) from effect").await, "2");
 }

@@ -54,8 +54,8 @@ async fn periodic_job_knows_its_tick_after_an_outage_and_after_a_redrive(db: PgP
         ))
     });
     let verdict = async || {
-        until_true(&db, "select bool_and(status = 'DEAD') from job").await;
-        text(&db, "select distinct dead_reason from job").await
+        until_true(&db, "select bool_and(status = 'DEAD') from jobs").await;
+        text(&db, "select distinct dead_reason from jobs").await
     };
 
     host.during(&db, compare, async {

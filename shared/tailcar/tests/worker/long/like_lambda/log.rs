@@ -29,11 +29,11 @@ async fn each_dead_job_has_one_error_with_its_reason_and_its_cause(db: PgPool, h
         ),
     ] {
         let id = enqueue(&db, Call {}).await;
-        execute(&db, &format!("update job set {before} where job_id = '{id}'")).await;
+        execute(&db, &format!("update outbox set {before} where job_id = '{id}'")).await;
         jobs.push((id, reason, cause));
     }
 
-    host.during(&db, external(fail), until_true(&db, "select bool_and(status = 'DEAD') from job")).await;
+    host.during(&db, external(fail), until_true(&db, "select bool_and(status = 'DEAD') from jobs")).await;
 
     for (id, reason, cause) in jobs {
         let errors = log.records_with(&[id.as_str(), r#""level":"ERROR""#]);

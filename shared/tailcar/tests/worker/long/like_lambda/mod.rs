@@ -65,8 +65,7 @@ impl Host {
 
 async fn due_messages(db: &PgPool, destination: &str) -> Vec<String> {
     sqlx::query("select tailcar_outbox.tailcar_admit($1)").bind(destination).execute(db).await.unwrap();
-    let due = "select body from job join outbox_event using (job_id, redrive_generation)
-                where finished_at is null and job.next_attempt_at <= now()";
+    let due = "select tailcar_message(1, job_type, job_id, redrive_generation) from outbox where not is_parked and next_attempt_at <= now()";
     sqlx::query_scalar(due).fetch_all(db).await.unwrap()
 }
 

@@ -10,7 +10,7 @@ in_each_host!(
     job_that_has_had_an_attempt_does_not_start_once_its_type_allows_only_one
 );
 
-const ALL_FINISHED: &str = "select bool_and(finished_at is not null) from job";
+const ALL_FINISHED: &str = "select bool_and(finished_at is not null) from jobs";
 
 /// Counts its starts in a sequence, which no rollback undoes, and then runs the job's key as a statement.
 async fn pay(tx: &mut PgConnection, job: &Job<Once>) -> sqlx::Result<()> {
@@ -35,7 +35,7 @@ async fn handler_starts_once_whatever_interrupts_it_and_whatever_its_writer_asks
     host.during(&db, handler, until_true(&db, ALL_FINISHED)).await;
 
     assert_eq!(text(&db, "select last_value from starts").await, interruptions.len().to_string());
-    let dead = "select count(*) from job where dead_reason = 'ATTEMPTS_EXHAUSTED'";
+    let dead = "select count(*) from jobs where dead_reason = 'ATTEMPTS_EXHAUSTED'";
     assert_eq!(text(&db, dead).await, "3", "a handler cannot cancel its own job, so the last one succeeds");
 }
 
@@ -44,7 +44,7 @@ async fn job_that_has_had_an_attempt_does_not_start_once_its_type_allows_only_on
         &db,
         "select tailcar_outbox.tailcar_enqueue_job('once', '{}', max_attempts => 8);
          select tailcar_outbox.tailcar_fail(claim.job_id, token, 'transient', 'the bank hung up', '0')
-           from outbox_event, tailcar_outbox.tailcar_claim('once', body, '1 min') as claim",
+           from outbox, tailcar_outbox.tailcar_claim('once', tailcar_message(1, 'once', outbox.job_id, 0), '1 min') as claim",
     )
     .await;
     let service = Service::quick();
@@ -54,5 +54,5 @@ async fn job_that_has_had_an_attempt_does_not_start_once_its_type_allows_only_on
         .await;
 
     assert_eq!(service.calls(), 0);
-    assert_eq!(text(&db, "select dead_reason from job").await, "ATTEMPTS_EXHAUSTED");
+    assert_eq!(text(&db, "select dead_reason from jobs").await, "ATTEMPTS_EXHAUSTED");
 }

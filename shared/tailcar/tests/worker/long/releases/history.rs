@@ -11,17 +11,17 @@ use crate::worker::fixtures::*;
 const VIOLATIONS: [(&str, &str); 4] = [
     (
         "died before its hour of waits was over, or of another cause",
-        "select job_id from job
+        "select job_id from jobs as job
           where status = 'DEAD'
             and (dead_reason in ('UNKNOWN_JOB_TYPE', 'BAD_PAYLOAD')
                  and (select sum(wait) from waited where job_id = job.job_id) >= interval '1 hour') is not true",
     ),
-    ("lost an attempt or was snoozed", "select job_id from job where attempt_count > (status <> 'RETRY')::integer or deferred_count > 0"),
+    ("lost an attempt or was snoozed", "select job_id from tailcar_job_detail where attempt_count > (status <> 'RETRY')::integer or deferred_count > 0"),
     (
         "has the wrong number of effects",
-        "select job_id from job where (select count(*) from effect where job_id = job.job_id) <> (status = 'SUCCEEDED')::integer",
+        "select job_id from jobs as job where (select count(*) from effect where job_id = job.job_id) <> (status = 'SUCCEEDED')::integer",
     ),
-    ("is the failure job of a live job", "select job_id from job where death ->> 'job_id' not in (select job_id from job where status = 'DEAD')"),
+    ("is the failure job of a live job", "select job_id from job where death ->> 'job_id' not in (select job_id from job_death)"),
 ];
 
 struct History {
@@ -74,7 +74,7 @@ impl History {
         );
         execute(&self.db, &enqueue).await;
         // Some have waited in a backlog for longer than the hour.
-        execute(&self.db, "update job set enqueued_at = now() - interval '2 hours' where job_id in (select job_id from job where status = 'PENDING' and job_id < '8' for no key update skip locked)").await;
+        execute(&self.db, "update outbox set enqueued_at = now() - interval '2 hours' where job_id in (select job_id from outbox where status = 'PENDING' and job_id < '8' for no key update skip locked)").await;
     }
 
     async fn stop_all(&mut self) {
@@ -89,12 +89,12 @@ impl History {
             self.start(Some(1), Reads::WithLocale).await;
         }
         execute(&self.db, "select tailcar_enqueue_job('never', destination => 'default')").await;
-        skip_waits_until(&self.db, "select status = 'DEAD' from job where job_type = 'never'").await;
+        skip_waits_until(&self.db, "select status = 'DEAD' from jobs where job_type = 'never'").await;
     }
 
     async fn check(&self) {
         let of_limit = match self.limits {
-            Limits::None => "select job_id from job where finished_at is null".to_owned(),
+            Limits::None => "select job_id from jobs where finished_at is null".to_owned(),
             Limits::Rate => format!("select job_id from effect where declared_in = 'exports' offset {RATE}"),
             Limits::InOrder => "select job_id
                                   from (select job_id, created_at,
@@ -129,7 +129,7 @@ async fn no_job_dies_early_or_escapes_its_limit_whichever_releases_claim_it(db: 
         history.pass_an_hour().await;
         if limits == Limits::None {
             history.start(Some(1), Reads::Both).await;
-            skip_waits_until(&db, "select bool_and(finished_at is not null) from job").await;
+            skip_waits_until(&db, "select bool_and(finished_at is not null) from jobs").await;
         }
         history.stop_all().await;
         history.check().await;

@@ -13,9 +13,9 @@ use crate::worker::fixtures::*;
 const FIRST: Release =
     Release { export_in: Some(0), reads: Reads::WithoutLocale, limits: Limits::None, lacks_settings: false };
 const MOVED: Release = Release { export_in: Some(1), ..FIRST };
-const ALL_WAIT: &str = "select bool_and(status = 'RETRY') from job";
+const ALL_WAIT: &str = "select bool_and(status = 'RETRY') from jobs";
 const STATES: &str =
-    "select string_agg(distinct concat_ws(' ', job_type, status, dead_reason), ', ') from job";
+    "select string_agg(distinct concat_ws(' ', job_type, status, dead_reason), ', ') from jobs";
 
 /// Adds the table of effects, and the table `waited` with each wait that the database has given a job.
 async fn set_up(db: &PgPool) {
@@ -23,10 +23,10 @@ async fn set_up(db: &PgPool) {
     let waits = "create table waited (job_id text, wait interval);
                  create function note_wait() returns trigger language plpgsql security definer set search_path from current as $$
                  begin
-                     insert into waited values (new.job_id, coalesce(new.ready_at, new.next_attempt_at) - now());
+                     insert into waited values (new.job_id, new.next_attempt_at - now());
                      return null;
                  end $$;
-                 create trigger note_wait after update on job for each row
+                 create trigger note_wait after update on outbox for each row
                      when (old.status = 'CLAIMED' and new.status = 'RETRY') execute function note_wait()";
     execute(db, waits).await;
 }
@@ -41,13 +41,10 @@ async fn enqueue_both(db: &PgPool, payload: &str) {
 }
 
 async fn skip_waits(db: &PgPool) {
-    let skip = "with due as (
-                    update job set next_attempt_at = now()
-                     where job_id in (select job_id from job where status = 'RETRY' and coalesce(ready_at, next_attempt_at) > now()
-                                         for no key update skip locked)
-                    returning job_id, group_name)
-                update outbox_event set next_attempt_at = now()
-                 where status = 'NEW' and job_id in (select job_id from due where group_name is null)";
+    let skip = "update outbox
+                   set next_attempt_at = now(), send_at = case when send_at is not null then now() end, hidden_until = null
+                 where job_id in (select job_id from outbox where status = 'RETRY' and next_attempt_at > now()
+                                     for no key update skip locked)";
     execute(db, skip).await;
 }
 
@@ -79,7 +76,7 @@ async fn is_failing(db: &PgPool) -> bool {
 async fn assert_each_ran_once(db: &PgPool) {
     assert_eq!(text(db, STATES).await, "export SUCCEEDED");
     let once = "select bool_and((attempt_count, deferred_count, (select count(*) from effect where job_id = job.job_id)) = (1, 0, 1))
-                  from job";
+                  from tailcar_job_detail as job";
     assert_eq!(text(db, once).await, "true");
 }
 
@@ -90,10 +87,10 @@ async fn jobs_outlast_a_release_that_cannot_read_them_which_fires_the_alarm(db: 
         execute(&db, "delete from job").await;
         enqueue_both(&db, "{}").await;
         enqueue_both(&db, "{}").await;
-        execute(&db, "update job set enqueued_at = now() - interval '2 hours'").await;
+        execute(&db, "update outbox set enqueued_at = now() - interval '2 hours'").await;
 
         let bad = Deployed::start(&db, host, Release { reads: Reads::WithLocale, ..FIRST }).await;
-        skip_waits_until(&db, "select min(coalesce(unrunnable_count, 0)) >= 5 from job").await;
+        skip_waits_until(&db, "select min(coalesce(unrunnable_count, 0)) >= 5 from tailcar_job_detail").await;
         bad.stop().await;
 
         let said = problems(&db).await;
@@ -105,7 +102,7 @@ async fn jobs_outlast_a_release_that_cannot_read_them_which_fires_the_alarm(db: 
         ];
         assert!(words.iter().all(|part| said.contains(part)), "{host:?}: {said}");
         assert!(!is_failing(&db).await);
-        execute(&db, "update job set unrunnable_since = unrunnable_since - interval '5 min'").await;
+        execute(&db, "update outbox set unrunnable_since = unrunnable_since - interval '5 min'").await;
         assert!(is_failing(&db).await);
 
         let rolled_back = Deployed::start(&db, host, FIRST).await;
@@ -124,7 +121,7 @@ async fn job_that_no_release_can_read_dies_after_an_hour_of_waits_with_one_failu
         enqueue_both(&db, r#"{"locale": 17}"#).await;
 
         let deployed = Deployed::start(&db, host, FIRST).await;
-        skip_waits_until(&db, "select count(finished_at) = 4 from job").await;
+        skip_waits_until(&db, "select count(finished_at) = 4 from jobs").await;
         deployed.stop().await;
 
         assert_eq!(text(&db, STATES).await, "export DEAD BAD_PAYLOAD, export-failed SUCCEEDED", "{host:?}");
@@ -176,9 +173,9 @@ async fn moved_job_that_must_not_or_cannot_run_says_why_and_runs_once_its_type_i
         let moved = Deployed::start(&db, host, release).await;
         until_true(&db, ALL_WAIT).await;
         execute(&db, "select tailcar_enqueue_job('export-failed', destination => 'default')").await;
-        until_true(&db, "select bool_or(status = 'SUCCEEDED') from job").await;
+        until_true(&db, "select bool_or(status = 'SUCCEEDED') from jobs").await;
         moved.stop().await;
-        let error = text(&db, "select last_error from job where job_type = 'export'").await;
+        let error = text(&db, "select last_error from jobs where job_type = 'export'").await;
         assert!(error.contains(why), "{host:?}: {error}");
 
         execute(&db, "delete from job where job_type <> 'export'").await;
