@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: cca992c176b5ce70
+      SchemaHash: d2ec24f678778180
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -1,4 +1,4 @@
-"""Writes each table and view into `schema/` as it is after all migrations, for people to read.
+"""Writes each table, view and row type into `schema/` as it is after all migrations, for people to read.
 
 It asks the catalog, since the text of pg_dump changes with its version. The comments exist only in these files, and are kept.
 """
@@ -36,7 +36,7 @@ def write(files: Files) -> None:
     for name, text in files.items():
         (FOLDER / name).parent.mkdir(parents=True, exist_ok=True)
         (FOLDER / name).write_text(text)
-    say(f"  schema/ holds {len(files)} tables and views")
+    say(f"  schema/ holds {len(files)} tables, views and types")
 
 
 def check(files: Files) -> None:
@@ -75,7 +75,7 @@ def _objects(server: dict[str, Any], database: str, schema: str, part: str) -> F
 
 
 def _generated() -> list[Path]:
-    return [*FOLDER.glob("*/tables/*.sql"), *FOLDER.glob("*/views/*.sql")]
+    return [*FOLDER.glob("*/tables/*.sql"), *FOLDER.glob("*/views/*.sql"), *FOLDER.glob("*/types/*.sql")]
 
 
 def _with_comments(statement: str, file: Path) -> str:
@@ -83,7 +83,9 @@ def _with_comments(statement: str, file: Path) -> str:
     commented = re.findall(r"(?m)((?:^ *--.*\n)+)(.*)", file.read_text("utf-8") if file.exists() else "")
     comments = {subject[1]: comment for comment, line in commented if (subject := SUBJECT.match(line))}
     first, *rest = statement.split("\n")
-    lines = [first, *rest] if first.startswith("CREATE TABLE") else [statement]  # A view's body has its migration's comments.
+    lines = (
+        [first, *rest] if first.startswith(("CREATE TABLE", "CREATE TYPE")) else [statement]
+    )  # A view's body has its migration's comments.
     return "\n".join(comments.get(SUBJECT.findall(line)[0], "") + line for line in lines)
 
 

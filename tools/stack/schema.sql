@@ -1,6 +1,6 @@
--- The statements that would create the tables and views of the current schema, each with its file.
+-- The statements that would create the tables, views and row types of the current schema, each with its file.
 with relations as (
-    select * from pg_class where relnamespace = current_schema()::regnamespace and relkind in ('r', 'v')
+    select * from pg_class where relnamespace = current_schema()::regnamespace and relkind in ('r', 'v', 'c')
                              and relname <> '_sqlx_migrations'
 ),
 lines (relation, place, name, text) as (
@@ -38,6 +38,11 @@ statements (folder, name, place, text) as (
            format(e'CREATE VIEW %I AS\n%s', relname, rtrim(pg_get_viewdef(oid, true), ';'))
       from relations where relkind = 'v'
     union all
+    select 'types', relname, '',
+           format(e'CREATE TYPE %I AS (\n%s\n)', relname,
+                  (select string_agg('    ' || text, e',\n' order by place) from lines where relation = relations.oid))
+      from relations where relkind = 'c'
+    union all
     select 'tables', relname, 'index ' || indexrelid::regclass,
            pg_get_indexdef(indexrelid, 0, true)
       from relations join pg_index on indrelid = relations.oid
@@ -50,6 +55,7 @@ statements (folder, name, place, text) as (
        and not exists (select from pg_proc where oid = objid and prokind = 'f')
        and not exists (select from pg_class
                         where oid = objid and relkind in ('r', 'v') and relpersistence = 'p' and not relrowsecurity)
+       and not exists (select from relations where reltype = objid)
        and not exists (select from pg_depend as of_column where of_column.objid = pg_depend.objid and deptype = 'i')
 )
 select folder, name::text, text from statements order by place collate "C", name

@@ -11,8 +11,8 @@ CREATE TABLE lane (
     -- tries a single event to see whether the queue has recovered.
     retry_at timestamp with time zone,
     last_error text,
-    -- How often the destination has been paused since one of its jobs last succeeded. When handlers keep answering
-    -- busy, this count makes each pause twice as long as the one before, up to a cap.
+    -- How many pauses have followed each other without a success in between. When handlers keep answering busy, this
+    -- count makes each pause twice as long as the one before, up to a cap.
     pause_count integer NOT NULL DEFAULT 0,
     -- The destination is paused until this time: none of its events is sent, and none of its jobs is claimed.
     paused_until timestamp with time zone,
@@ -24,14 +24,11 @@ CREATE TABLE lane (
     -- Until when the most recently started relay will poll this destination. An older relay that is still running sees
     -- this, and polls less often.
     watched_until timestamp with time zone,
-    -- tailcar_expedite moves the jobs of crashed workers to the front of a backlog, and reads through the due events to
-    -- find them. This column and expedited_sequence are the next_attempt_at and sequence up to which it has read, so
-    -- that the next call, by any worker, continues from there.
-    expedited_until timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
-    expedited_sequence bigint NOT NULL DEFAULT 0,
     -- A worker that takes this row's lease copies its new lease_token here. A relay never does, so tailcar_note_relay
     -- can tell them apart without any setting of the session, which a pooler would not keep.
     worker_token uuid,
+    -- When a handler last began a pause.
+    paused_at timestamp with time zone,
     CONSTRAINT lane_pkey PRIMARY KEY (destination),
     CONSTRAINT lane_backs_off_after_failure CHECK ((failure_count = 0) = (retry_at IS NULL)),
     CONSTRAINT lane_failure_count_not_negative CHECK (failure_count >= 0),

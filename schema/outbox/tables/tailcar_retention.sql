@@ -3,10 +3,6 @@
 -- This single row holds the retention, and the progress of the janitor, which deletes old rows.
 CREATE TABLE tailcar_retention (
     only_row boolean NOT NULL DEFAULT true,
-    -- The janitor deletes the sent events of succeeded jobs long before the jobs themselves. It has done so for the
-    -- jobs that succeeded up to this time. Jobs that succeeded before its first run are skipped, and keep their events
-    -- until they are deleted.
-    trimmed_until timestamp with time zone NOT NULL DEFAULT now(),
     -- When a run of the janitor last removed all the rows that were old enough. The console warns if that is too long
     -- ago.
     caught_up_at timestamp with time zone NOT NULL DEFAULT now(),

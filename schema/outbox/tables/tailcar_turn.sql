@@ -3,14 +3,14 @@
 -- Each row, called a turn, has a job's position and state in its group. Such a job is parked, which means that it is
 -- not due, until tailcar_admit finds that its limits allow it to run and admits it. A job without a group gets a turn
 -- too if its destination has a limit. The turn is deleted when the job succeeds, becomes STALE or is deleted. This table
--- is separate from job, so that its indexes do not slow down other jobs.
+-- is separate from outbox, so that its indexes do not slow down other jobs.
 CREATE TABLE tailcar_turn (
     job_id text COLLATE "C" NOT NULL,
     destination text COLLATE "C" NOT NULL,
     -- For a job without a group, this comes from tailcar_turn_group.
     group_name text COLLATE "C" NOT NULL,
     job_type text COLLATE "C" NOT NULL,
-    -- The job's position in its group, where lower numbers go first. It is drawn from the sequence of outbox_event when
+    -- The job's position in its group, where lower numbers go first. It is drawn from tailcar_order_seq when
     -- the job's writer commits, and a redrive does not change it.
     place bigint NOT NULL,
     -- The state is scheduled, waiting, admitted, retrying, pausing, dead or left, which schema/README.md explains.

@@ -8,7 +8,7 @@ CREATE TABLE tailcar_type_throughput (
     succeeded bigint NOT NULL,
     -- How many attempts failed in the period. A job that failed several times counts each time.
     failed bigint NOT NULL,
-    -- How many of the jobs that succeeded have a known run time (job.ran_ms). The columns of waiting and run times
+    -- How many of the jobs that succeeded have a known run time (job_success.ran_ms). The columns of waiting and run times
     -- cover only these jobs.
     timed bigint NOT NULL,
     -- The total time that the jobs waited, each from its enqueued_at until its successful attempt started.

@@ -34,7 +34,7 @@ pub async fn declare(db: &PgPool, pipeline: &Pipeline) {
 /// Returns the payloads of all committed jobs of type `P`, oldest first. Cancelled jobs are left out.
 pub async fn enqueued<P: Payload>(db: &PgPool) -> Vec<P> {
     let payloads = sqlx::query_scalar::<_, String>(
-        "select payload::text from tailcar_outbox.job
+        "select payload::text from tailcar_outbox.jobs
           where job_type = $1 and dead_reason is distinct from 'CANCELLED'
           order by created_at, enqueued_at",
     );
@@ -47,8 +47,8 @@ pub async fn enqueued<P: Payload>(db: &PgPool) -> Vec<P> {
 /// Returns the committed integration events for `queue`, oldest first.
 pub async fn published(db: &PgPool, queue: &str) -> Vec<NewEvent> {
     let rows = sqlx::query_as(
-        "select destination, body, coalesce(attributes, '{}'), ordering_key, external_id from tailcar_outbox.outbox_event
-          where event_type = 'tailcar-event' and destination = $1
+        "select destination, body, coalesce(attributes, '{}'), ordering_key, external_id from tailcar_outbox.integration_event
+          where destination = $1
           order by sequence",
     );
     let event = |(destination, body, Json(attributes), ordering_key, id)| NewEvent {

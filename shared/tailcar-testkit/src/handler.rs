@@ -201,7 +201,7 @@ impl<H: Handler> HandlerKit<H> {
     }
 
     async fn row(&self, job: &JobId) -> Value {
-        let row = sqlx::query_scalar("select to_jsonb(job) from tailcar_outbox.job where job_id = $1")
+        let row = sqlx::query_scalar("select to_jsonb(job) from tailcar_outbox.tailcar_job_detail as job where job_id = $1")
             .bind(job.as_str());
         row.fetch_optional(&self.db).await.unwrap().unwrap_or_else(|| panic!("there is no job {job}"))
     }
@@ -218,14 +218,14 @@ impl<H: Handler> HandlerKit<H> {
     /// Ends the job's lease or its wait, so that it can be claimed now.
     async fn let_time_pass(&self, job: &JobId) {
         sqlx::query(
-            "update tailcar_outbox.job set lease_until = now() - interval '1 second' where job_id = $1 and status = 'CLAIMED'",
+            "update tailcar_outbox.outbox set lease_until = now() - interval '1 second' where job_id = $1 and status = 'CLAIMED'",
         )
         .bind(job.as_str())
         .execute(&self.db)
         .await
         .unwrap();
         sqlx::query(
-            "update tailcar_outbox.job set next_attempt_at = now(), ready_at = null, enqueued_at = least(enqueued_at, now())
+            "update tailcar_outbox.outbox set next_attempt_at = now(), is_parked = false, enqueued_at = least(enqueued_at, now())
               where job_id = $1 and status in ('PENDING', 'RETRY')",
         )
         .bind(job.as_str())
@@ -237,9 +237,9 @@ impl<H: Handler> HandlerKit<H> {
     /// Every unfinished job that is not scheduled, with its number of attempts.
     async fn unfinished(&self) -> Vec<(JobId, i32)> {
         let rows: Vec<(String, i32)> = sqlx::query_as(
-            "select job_id, attempt_count from tailcar_outbox.job
-              where destination = $1 and job_type = coalesce($2, job_type) and finished_at is null
-                and (status <> 'PENDING' or coalesce(ready_at, next_attempt_at) <= now())
+            "select job_id, attempt_count from tailcar_outbox.outbox
+              where destination = $1 and job_type = coalesce($2, job_type)
+                and (status <> 'PENDING' or next_attempt_at <= now())
               order by enqueued_at, job_id",
         )
         .bind(self.handler().job_type().destination)

@@ -25,51 +25,45 @@ CREATE OR REPLACE FUNCTION tailcar_claim(
 AS $function$
 declare
     asked    constant record := tailcar_read_message(message);
-    answered record;
-    won      job;
+    answered tailcar_answer;
 begin
     if lease not between interval '1 microsecond' and interval '1 day' then
         raise invalid_parameter_value using message = 'lease is not above zero and at most a day';
     end if;
-    select * into answered from tailcar_claim_jobs(destination, array[asked.job_id], array[asked.generation], lease, true);
+    answered := tailcar_claim_job(destination, asked.job_id, asked.generation, lease, true);
     job_id := asked.job_id;
-    won := answered.claimed;
 
     if answered.answer = 'early' then
-        -- The job is not allowed to run now. So tailcar_resend has its event sent again when the job is due, and this message can
-        -- be deleted. A message of the smoke test stays in the queue instead, because that test purges the queue to simulate a
-        -- lost message.
+        -- The job gets another message when it is due, so this one can be deleted. An early job can already be overdue, for example
+        -- if the caller has passed a null lease because it has no time left. Its message then goes behind those that are waiting.
         --
-        -- An early job can already be overdue, for example if the caller has passed a null lease because it has no time left. Its
-        -- event is then made due now, and not at the job's time in the past. Events are sent in the order in which they are due,
-        -- so it goes behind those that are already waiting.
-        select case when job.job_type = 'tailcar-smoke' then 'KEEP'
-                    when tailcar_resend(job.job_type, job.job_id, redrive_generation, greatest(next_attempt_at, now())) then 'DELETE'
-                    else 'KEEP'
-               end
-          into action
-          from job
-         where job.job_id = asked.job_id;
+        -- A message of the smoke test stays in the queue, because that test purges the queue to simulate a lost message.
+        perform tailcar_resend(asked.job_id, greatest(next_attempt_at, now()))
+           from outbox
+          where outbox.job_id = asked.job_id and outbox.job_type <> 'tailcar-smoke';
+        action := case when found then 'DELETE' else 'KEEP' end;
     elsif answered.answer in ('unmatched', 'held') then
         action := 'KEEP';
     elsif answered.answer <> 'won' then
         action := 'DELETE';
-    elsif won.job_type = 'tailcar-smoke' then
-        perform tailcar_complete(array[won.job_id], array[won.claimed_by], array[won.attempt_count], array[won.redrive_generation],
-                                 null);
+    elsif answered.job_type = 'tailcar-smoke' then
+        perform tailcar_complete_or_fail(answered.job_id, answered.claimed_by, null);
         action := 'DELETE';
-    elsif won.job_type <> all(job_types) then
-        action := (tailcar_fail(won.job_id, won.claimed_by, 'unrunnable',
-                                pg_catalog.format('the pipeline has no handler for %s jobs in %s', won.job_type, won.destination),
+    elsif answered.job_type <> all(job_types) then
+        action := (tailcar_fail(answered.job_id, answered.claimed_by, 'unrunnable',
+                                pg_catalog.format('the pipeline has no handler for %s jobs in %s', answered.job_type, destination),
                                 reason => 'UNKNOWN_JOB_TYPE')).action;
-        select * into won from job where job.job_id = asked.job_id;
+        select known.dead_reason, known.last_error into answered.dead_reason, answered.last_error
+          from tailcar_job_detail as known
+         where known.job_id = asked.job_id;
     else
-        select 'RUN', won.claimed_by, won.job_type, won.payload, won.job_key, won.attempt_count, won.max_attempts,
-               won.deferred_count, won.enqueued_at
+        select 'RUN', answered.claimed_by, answered.job_type, answered.payload, answered.job_key, answered.attempt_count,
+               answered.max_attempts, answered.deferred_count, answered.enqueued_at
           into action, token, job_type, payload, key, attempt, max_attempts, deferrals, enqueued_at;
     end if;
     perform set_config('tailcar.job', pg_catalog.json_build_object(
-        'job_type', won.job_type, 'group', nullif(won.group_name, ''), 'trace_header', won.trace_header,
-        'dead_reason', won.dead_reason, 'last_error', won.last_error, 'death', won.death)::text, true);
+        'job_type', answered.job_type, 'group', answered.group_name, 'trace_header', answered.trace_header,
+        'dead_reason', answered.dead_reason, 'last_error', answered.last_error, 'death', answered.death,
+        'unset_fields', answered.unset_fields)::text, true);
 end
 $function$;

@@ -26,13 +26,10 @@ begin
     end if;
     ended := tailcar_end_attempt(job_id, token, kind, error, wait, reason);
     state := case ended.outcome when 'lost' then null when 'dead' then 'dead' else 'retrying' end;
-    action := case when ended.outcome in ('dead', 'in_outbox') then 'DELETE'
-                   when ended.outcome = 'lost' then 'KEEP'
-                   -- The caller needs no SQS client, so even a short wait is spent in the outbox.
-                   when (select tailcar_resend(job_type, job.job_id, redrive_generation, ended.due)
-                           from job
-                          where job.job_id = $1 collate "C") then 'DELETE'
-                   else 'KEEP'
-              end;
+    action := case ended.outcome when 'lost' then 'KEEP' else 'DELETE' end;
+    if ended.outcome = 'waiting' then
+        -- The caller needs no SQS client, so even a short wait is spent in the outbox.
+        perform tailcar_resend(job_id, ended.due);
+    end if;
 end
 $function$;

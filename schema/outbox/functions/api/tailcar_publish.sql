@@ -24,7 +24,7 @@ declare
     wrong    text;
     bytes    bigint;
     event_id text := tailcar_random_id();
-    known    outbox_event;
+    known    integration_event;
     error    text;
 begin
     select pg_catalog.jsonb_object_agg(key, value), count(*),
@@ -64,14 +64,13 @@ begin
     end if;
     perform tailcar_advance_sequence();
     loop
-        insert into outbox_event (event_id, event_type, destination, redrive_generation, body, attributes, ordering_key,
-            external_id, trace_header)
-        values (event_id, 'tailcar-event', destination, 0, body, texts, ordering_key, id, trace)
+        insert into integration_event (event_id, destination, body, attributes, ordering_key, external_id, trace_header)
+        values (event_id, destination, body, texts, ordering_key, id, trace)
             on conflict do nothing;
         if found then
             return event_id;
         end if;
-        select * into known from outbox_event as event where event.destination = destination and event.external_id = id;
+        select * into known from integration_event as event where event.destination = destination and event.external_id = id;
         -- If the conflicting event is not found, the janitor has just deleted it, so the loop tries the insert again.
         exit when found;
     end loop;

@@ -4,20 +4,30 @@ CREATE OR REPLACE FUNCTION tailcar_reschedule_job(job_id text, run_at timestamp 
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER
+ SET enable_seqscan TO 'off'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
+    id     constant text collate "C" := job_id;
     due_at timestamptz;
-    known  job;
+    known  record;
 begin
     if run_at is null then
         raise invalid_parameter_value using message = 'run_at is missing';
     end if;
-    select * into known from job where job.job_id = $1 and job_type <> 'tailcar-event' for no key update;
+    perform from job where job.job_id = id and job_type <> 'tailcar-event' for no key update;
     if not found then
         outcome := 'UNKNOWN';
         return;
     end if;
+    perform from outbox where outbox.job_id = id for update;
+    if not found then
+        -- Above read committed, this fails if the job has been redriven since the caller's snapshot.
+        perform from job_death where job_death.job_id = id for update;
+    end if;
+    select status, enqueued_at, dead_reason, dismissed_at, max_attempts, attempt_count, turn_group into known
+      from tailcar_job_detail as job
+     where job.job_id = id;
     was := tailcar_state(known.status, tailcar_due_at(known.enqueued_at), known.dead_reason, known.dismissed_at);
     due_at := coalesce(tailcar_due_at(run_at), clock_timestamp());
     -- A job that is running, has succeeded or is dead cannot be rescheduled. Neither can a job that was cancelled during its only
@@ -28,48 +38,16 @@ begin
     end if;
     outcome := 'RESCHEDULED';
 
-    -- Neither of the two paths below locks the job's existing event, since the relay would then have to wait for the caller's
-    -- commit.
     if known.status = 'PENDING' and due_at >= known.enqueued_at then
-        -- A job that is only postponed keeps its event. Its message will arrive too early, and the consumer will make the job
-        -- wait.
-        --
-        -- The update assigns the status although it does not change. On a Citus cluster, that assignment fires the trigger
-        -- tailcar_fence, which forces two-phase commit. Without the trigger, a crash could commit the caller's rows on another
-        -- node and lose the job's new time.
-        update job set status = 'PENDING', enqueued_at = due_at, next_attempt_at = due_at where job.job_id = $1;
-        return;
+        -- A job that is only postponed keeps its generation. If its message is on its way, the consumer will make the job wait.
+        update outbox
+           set enqueued_at = due_at, next_attempt_at = due_at, send_at = case when send_at is not null then due_at end
+         where outbox.job_id = id;
+        perform tailcar_park_jobs(array[id]) where known.turn_group is not null and due_at > clock_timestamp();
+    else
+        perform tailcar_cancel(id, by_service => true);
+        perform tailcar_revive(id, due_at, due_at);
     end if;
-
-    -- Any other job starts a new generation with a new event. Cancelling it first fires the trigger that deletes the old
-    -- generation's event at the commit, if that event is unsent.
-    perform tailcar_cancel_job(known.job_id);
-    update job
-       set status             = 'PENDING',
-           redrive_generation = redrive_generation + 1,
-           attempt_count      = 0,
-           blocked_count      = 0,
-           deferred_count     = 0,
-           requeue_count      = 0,
-           last_requeued_at   = null,
-           dead_reason        = null,
-           last_error         = null,
-           finished_at        = null,
-           dismissed_at       = null,
-           enqueued_at        = due_at,
-           next_attempt_at    = due_at
-     where job.job_id = $1
-    returning * into known;
-    insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body,
-                              ordering_key, trace_header, created_at, next_attempt_at)
-    values (tailcar_event_id(known.job_type, known.job_id, known.redrive_generation), known.job_id, known.job_type,
-            known.destination, known.redrive_generation,
-            tailcar_message(1, known.job_type, known.job_id, known.redrive_generation),
-            coalesce((select ordering_key
-                        from outbox_event
-                       where event_id = tailcar_event_id(known.job_type, known.job_id, known.redrive_generation - 1)),
-                     known.kept_ordering_key),
-            known.trace_header, due_at, due_at);
 end
 $function$;
 

@@ -6,16 +6,16 @@ CREATE OR REPLACE FUNCTION tailcar_bookmark_destination(rule tailcar_limit, mark
 AS $function$
 begin
     if coalesce(rule.rate, rule.group_rate) is not null then
-        mark.events_from := least(now(), (select next_attempt_at
-                                            from outbox_event
-                                           where destination = mark.destination and status = 'NEW'
-                                             and next_attempt_at between mark.events_from and now()
-                                           order by next_attempt_at, sequence
+        mark.events_from := least(now(), (select send_at
+                                            from outbox
+                                           where destination = mark.destination and send_at between mark.events_from and now()
+                                             and (greatest(hidden_until, lease_until) > now()) is not true
+                                           order by send_at, sequence
                                            limit 1));
     end if;
     mark.unstarted_from := least(moment, (select let_in_at
                                             from tailcar_rated_turns(mark.destination, mark.unstarted_from) as turn
-                                           where not has_lapsed and (select status <> 'CLAIMED' from job where job_id = turn.job_id)
+                                           where not has_lapsed and (select status <> 'CLAIMED' from outbox where job_id = turn.job_id)
                                            limit 1));
     insert into tailcar_bookmark (destination, notes_seen, wakes_from, looks_from, counts_from, events_from, unstarted_from)
     values (mark.destination, mark.notes_seen, mark.wakes_from,

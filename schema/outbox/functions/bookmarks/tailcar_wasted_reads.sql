@@ -7,7 +7,7 @@ AS $function$
 declare
     scanned constant regclass[] := array['tailcar_turn_in_group'::regclass, 'tailcar_turn_to_wake'::regclass,
                                          'tailcar_turn_to_wake_in_group'::regclass, 'tailcar_turn_let_in'::regclass,
-                                         'tailcar_group_note_by_writer'::regclass, 'outbox_event_new'::regclass,
+                                         'tailcar_group_note_by_writer'::regclass, 'outbox_unsent'::regclass,
                                          'tailcar_group_look_pkey'::regclass, 'tailcar_group_look_due'::regclass,
                                          'tailcar_admission_pkey'::regclass, 'tailcar_admission_by_time'::regclass];
 begin

@@ -1,4 +1,4 @@
--- Returns the id of a job's event in the given generation. The type tailcar-event is a special case: an integration event that
+-- Returns the id of a job's message in the given generation. The type tailcar-event is a special case: an integration event that
 -- dies gets a job of that type, so that it can be redriven, and that job has the same id as the event.
 CREATE OR REPLACE FUNCTION tailcar_event_id(job_type text, job_id text, redrive_generation integer)
  RETURNS text

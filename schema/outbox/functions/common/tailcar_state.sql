@@ -1,5 +1,4 @@
--- Returns a job's state as users see it. The states scheduled and cancelled are derived and not stored in `status`, since older
--- releases read the same rows and would not know those values.
+-- Returns a job's state as users see it, which is finer than its status.
 CREATE OR REPLACE FUNCTION tailcar_state(
     status text,
     enqueued_at timestamp with time zone,

@@ -3,7 +3,8 @@
 --
 -- `kind`, `wait` and `reason` are those of tailcar_fail (see docs/protocol.md). Tailcar's own hosts have one more kind,
 -- `not_started`, for a job that was claimed but then not allowed to start. They also know whether the handler has started, and what
--- its type declares, which may be newer than what is stored. The outcomes are those of tailcar_give_back.
+-- its type declares, which may be newer than what is stored. The outcomes are those of tailcar_give_back, or `lost` if the
+-- claim no longer held the job.
 CREATE OR REPLACE FUNCTION tailcar_end_attempt(
     id text,
     holder uuid,
@@ -20,7 +21,9 @@ CREATE OR REPLACE FUNCTION tailcar_end_attempt(
 )
  RETURNS record
  LANGUAGE plpgsql
+ SECURITY DEFINER
  SET enable_seqscan TO 'off'
+ SET jit TO 'off'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
@@ -28,43 +31,51 @@ declare
     cap    constant interval := '5 minutes';
     -- Backoffs are multiplied by this random factor, so that jobs which failed together do not retry together.
     jitter constant double precision := 0.5 + random() / 2;
-    held    record;
+    -- An unrunnable job waits a second longer each time, so that a canary among many workers gets its jobs soon. This many waits add
+    -- up to an hour. They are counted and not timed, so that a backlog, a pause or an outage uses up none.
+    unrunnable_max constant integer := 85;
+    held    outbox;
+    known   tailcar_job_type;
     ending  text;
     backoff interval;
 begin
-    select job.destination, attempt_count, job.max_attempts, redrive_generation, blocked_count, deferred_count,
-           1 in (job.max_attempts, coalesce(declared_attempts, known.max_attempts)) as is_only_attempt,
-           coalesce(declared_base, backoff_base, base) as backoff_base,
-           -- With waits of up to an hour, tailcar_default_attempts last for a day.
-           coalesce(declared_cap, backoff_cap, '1 hour') as backoff_cap
-      into held
-      from job
-      left join tailcar_job_type as known on known.job_type = job.job_type collate "C"
-     where job_id = id collate "C" and claimed_by = holder
-       for no key update of job;
+    select * into held from outbox where job_id = id collate "C" and claimed_by = holder for no key update;
     if not found then
         outcome := 'lost';
         return;
     end if;
+    select * into known from tailcar_job_type where job_type = held.job_type;
+
+    if kind = 'unrunnable' then
+        reason := case reason when 'UNKNOWN_JOB_TYPE' then reason else 'BAD_PAYLOAD' end;
+        -- The count starts again once the missing handler has proved to exist in this destination.
+        if held.unrunnable_count is null
+           or reason = 'UNKNOWN_JOB_TYPE' and tailcar_has_succeeded(held.destination, held.job_type, held.unrunnable_since) then
+            held.unrunnable_count := 0;
+            held.unrunnable_since := clock_timestamp();
+        end if;
+        held.unrunnable_count := held.unrunnable_count + 1;
+    end if;
 
     ending := case when kind = 'permanent' then 'bury'
-                   when kind = 'unrunnable' then 'unrunnable'
+                   when kind = 'unrunnable' then case when held.unrunnable_count > unrunnable_max then 'bury' else kind end
                    when kind = 'not_started' then 'skip'
                    when kind in ('later', 'busy', 'group_busy') then 'defer'
                    -- The handler may have called another service, whatever has stopped it, and that call must not be repeated.
-                   when held.is_only_attempt and has_started then case held.max_attempts when 1 then 'retry' else 'bury' end
+                   when has_started and 1 in (held.max_attempts, coalesce(declared_attempts, known.max_attempts))
+                       then case held.max_attempts when 1 then 'retry' else 'bury' end
                    when kind = 'blocked' then 'block'
                    else 'retry'
               end;
-    if ending = 'bury' and kind <> 'permanent' then
+    if ending = 'bury' and kind not in ('permanent', 'unrunnable') then
         reason := 'ATTEMPTS_EXHAUSTED';
-    elsif ending = 'unrunnable' and reason is distinct from 'UNKNOWN_JOB_TYPE' then
-        reason := 'BAD_PAYLOAD';
     elsif (reason collate "C" ~ '^[A-Z][A-Z0-9_]*$') is not true then
         reason := 'UNNAMED';
     end if;
 
-    if kind = 'busy' then
+    if kind = 'unrunnable' then
+        wait := tailcar_uncrowded_time(held.destination, held.unrunnable_count * interval '1 second') - clock_timestamp();
+    elsif kind = 'busy' then
         -- A day is long enough to wait out a daily quota, and limits the harm of a wrong Retry-After header. The job waits only for
         -- the shortest pause, so that it runs as soon as an operator ends a longer one.
         wait := least(greatest(wait, base), interval '24 hours');
@@ -80,18 +91,22 @@ begin
             when 'defer' then tailcar_backoff(base, cap, held.deferred_count)
             -- A lock or a lost connection usually passes quickly.
             when 'block' then tailcar_backoff(base, '1 minute', held.blocked_count)
-            else tailcar_backoff(held.backoff_base, held.backoff_cap, held.attempt_count - 1)
+            -- With waits of up to an hour, tailcar_default_attempts last for a day.
+            else tailcar_backoff(coalesce(declared_base, known.backoff_base, base), coalesce(declared_cap, known.backoff_cap, '1 hour'),
+                                 held.attempt_count - 1)
         end;
-        wait := case when kind = 'out_of_time' then tailcar_out_of_time_delay(id, backoff, wait) else backoff end;
+        -- After a backoff of seconds, a few hanging jobs would occupy all of a destination's invocations. So a job that has used up a
+        -- whole one waits as it would after a crash, for at most `cap`, unless it could expire meanwhile.
+        wait := case when kind = 'out_of_time' and wait is not null and held.max_age is null then greatest(backoff, least(wait, cap))
+                     else backoff
+                end;
     end if;
 
     error := left(coalesce(error, 'unknown'), 2000);
     if kind = 'group_busy' then
-        select * into outcome, due
-          from tailcar_pause_group(id collate "C", holder, held.attempt_count, held.redrive_generation, wait, error collate "C");
+        select * into outcome, due from tailcar_pause_group(held, wait, error);
     else
-        select * into outcome, due
-          from tailcar_give_back(id, holder, held.attempt_count, held.redrive_generation, ending, wait, error, reason);
+        select * into outcome, due from tailcar_give_back(held, ending, wait, error, reason);
     end if;
 end
 $function$;

@@ -1,25 +1,21 @@
--- Ends the claim of a job that has not succeeded, as tailcar_end_attempt has decided. The job is due again after `delay`, unless it
--- dies. `ending` is one of these:
+-- Ends the claim of a job that has not succeeded, as tailcar_end_attempt has decided, which has also locked the row `held`. The job
+-- is due again after `delay`, unless it dies. `ending` is one of these:
 --
 --   retry       The attempt failed. It counts, and the job dies if it was the last.
 --   block       The job was interrupted, for example by a lock or a shutdown. It normally gets its attempt back.
 --   defer       The job was snoozed, and gets its attempt back.
 --   skip        The job was claimed but never started, and gets its attempt back.
+--   unrunnable  The caller has no handler for the job, or cannot read its payload. Another release may, so it gets its attempt back.
 --   bury        The job has failed permanently. It becomes DEAD, with `reason` as its dead_reason.
---   unrunnable  The caller's release cannot run the job. tailcar_wait_for_release chooses the delay.
 --
--- With retry, block and defer, `reason` may name the cause to record in job.last_ending. With skip, the reason PUT_BACK says that
--- the caller keeps the message and will try to claim the job again, so it needs no new message. The outcome is one of these:
+-- Otherwise `reason` may name the cause to record in last_ending. With skip, the reason PUT_BACK says that the caller keeps the
+-- message and will try to claim the job again, so it needs no new message. The outcome is one of these:
 --
 --   dead       The job has died.
---   in_outbox  The job's event will be sent again, so the caller may delete its message.
+--   in_outbox  The job will get another message, so the caller may delete its own.
 --   waiting    The caller must keep the message, which has to be delivered again at the time `due`.
---   lost       The claim no longer held the job, and nothing was changed.
 CREATE OR REPLACE FUNCTION tailcar_give_back(
-    id text,
-    holder uuid,
-    attempt integer,
-    generation integer,
+    held outbox,
     ending text,
     delay interval,
     error text,
@@ -29,52 +25,57 @@ CREATE OR REPLACE FUNCTION tailcar_give_back(
 )
  RETURNS record
  LANGUAGE plpgsql
- SET enable_seqscan TO 'off'
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
+declare
+    -- Every 20th blocked claim in a row uses up an attempt, so that a job which is always blocked eventually dies.
+    counts  constant boolean := ending = 'retry' or ending = 'block' and held.blocked_count + 1 >= 20;
+    parks   constant boolean := held.turn_group is not null;
+    resends boolean;
 begin
-    if ending = 'unrunnable' then
-        select * into outcome, due from tailcar_wait_for_release(id, holder, attempt, generation, error, reason);
+    held.blocked_count := case when counts then 0 else held.blocked_count + (ending = 'block')::integer end;
+    held.last_ending := case
+        when ending = 'bury' then 'failed'
+        when ending = 'unrunnable' then case reason when 'UNKNOWN_JOB_TYPE' then 'no_handler' else 'bad_payload' end
+        -- The value 'process' marks a job that needs a process of its own. A skipped job keeps that mark, since it has not run, and
+        -- so has not shown that it is harmless.
+        when reason = 'PROCESS' or ending = 'skip' and held.last_ending = 'process' then 'process'
+        when counts then 'failed'
+        when ending = 'defer' then case reason when 'UNKNOWN_JOB_TYPE' then 'no_handler' else 'snoozed' end
+        when reason in ('LOCK', 'CONNECTION', 'SHUTDOWN', 'DEADLINE') then lower(reason collate "C")
+        else 'other'
+    end;
+    if ending = 'bury' or counts and held.attempt_count >= held.max_attempts then
+        perform tailcar_record_death(held, case ending when 'bury' then reason else 'ATTEMPTS_EXHAUSTED' end, error);
+        outcome := 'dead';
         return;
+    elsif counts then
+        perform tailcar_keep_failure(held, error);
     end if;
-    update job
-       set (status, dead_reason, finished_at, attempt_count, blocked_count, last_ending) = (
-               select case when death is null then 'RETRY' else 'DEAD' end,
-                      death,
-                      case when death is not null then clock_timestamp() end,
-                      attempt_count - (not counts and ending <> 'bury')::integer,
-                      case when counts then 0 else blocked_count + (ending = 'block')::integer end,
-                      case when ending = 'bury' then 'failed'
-                           -- The value 'process' marks a job that needs a process of its own. A skipped job keeps that mark,
-                           -- since it has not run, and so has not shown that it is harmless.
-                           when reason = 'PROCESS' or ending = 'skip' and last_ending = 'process' then 'process'
-                           when counts then 'failed'
-                           when ending = 'defer' then case reason when 'UNKNOWN_JOB_TYPE' then 'no_handler' else 'snoozed' end
-                           when reason in ('LOCK', 'CONNECTION', 'SHUTDOWN', 'DEADLINE') then lower(reason collate "C")
-                           else 'other'
-                      end
-                 -- Every 20th blocked claim in a row uses up an attempt, so that a job which is always blocked eventually dies.
-                 from (select ending = 'retry' or ending = 'block' and blocked_count + 1 >= 20) as attempt (counts),
-                      lateral (select case when ending = 'bury' then reason
-                                           when counts and attempt_count >= max_attempts then 'ATTEMPTS_EXHAUSTED'
-                                      end) as verdict (death)),
-           deferred_count  = deferred_count + (ending = 'defer')::integer,
-           next_attempt_at = case when ending = 'bury' then next_attempt_at else clock_timestamp() + delay end,
-           last_error      = error,
-           claimed_by      = null,
-           lease_until     = null
-     where job_id = id
-       and claimed_by = holder
-       and status = 'CLAIMED'
-       and attempt_count = attempt
-       and redrive_generation = generation
-    returning case when status = 'DEAD' then 'dead'
-                   when ending = 'skip' and reason = 'PUT_BACK' then 'waiting'
-                   when tailcar_wait_in_outbox(job_type, job_id, redrive_generation, destination, next_attempt_at) then 'in_outbox'
-                   else 'waiting'
-              end,
-              next_attempt_at
-         into outcome, due;
-    outcome := coalesce(outcome, 'lost');
+
+    due := clock_timestamp() + delay;
+    -- An unrunnable job returns so often that SQS would move its message to the dead-letter queue.
+    resends := parks or ending = 'unrunnable' or (ending, reason) is distinct from ('skip', 'PUT_BACK') and tailcar_waits_in_outbox(held, due);
+    update outbox
+       set status           = 'RETRY',
+           claimed_by       = null,
+           lease_until      = null,
+           attempt_count    = attempt_count - (not counts)::integer,
+           blocked_count    = held.blocked_count,
+           deferred_count   = deferred_count + (ending = 'defer')::integer,
+           unrunnable_count = case when ending = 'unrunnable' then held.unrunnable_count end,
+           unrunnable_since = held.unrunnable_since,
+           last_ending      = held.last_ending,
+           last_error       = error,
+           next_attempt_at  = due,
+           is_parked        = parks,
+           -- A row that a worker has taken is its own message, and so waits too.
+           send_at          = case when not parks and (resends or send_at is not null) then due end,
+           sent_at          = case when not resends then sent_at end,
+           hidden_until     = null,
+           send_round       = send_round + resends::integer,
+           send_failures    = 0,
+           send_error       = null
+     where job_id = held.job_id;
+    outcome := case when resends then 'in_outbox' else 'waiting' end;
 end
 $function$;

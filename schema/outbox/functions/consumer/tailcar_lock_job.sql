@@ -13,15 +13,14 @@ AS $function$
 begin
     loop
         begin
-            lock table job in row exclusive mode;
-            lock table lane in access share mode;
-            perform from job where job_id = id collate "C" and claimed_by = token for no key update;
+            lock table outbox, job_success in row exclusive mode;
+            perform from outbox where job_id = id collate "C" and claimed_by = token for update;
             return;
         exception when lock_not_available then
             -- Give up if our transaction blocks another one that has changed or locked some job. That other transaction may hold
             -- the lock that we want. Waiting longer would then be a deadlock, and PostgreSQL would abort the other transaction.
             if exists (select from pg_locks
-                        where relation = 'job'::regclass and granted and mode <> 'AccessShareLock'
+                        where relation = 'outbox'::regclass and granted and mode <> 'AccessShareLock'
                           and pg_backend_pid() = any(pg_blocking_pids(pid))) then
                 raise;
             end if;

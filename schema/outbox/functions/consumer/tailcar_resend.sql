@@ -1,27 +1,13 @@
--- Makes a job's event NEW again, so that a new message is sent at the time `due`. The caller must have locked the job,
--- and may delete the current message only if this returns true. It returns false if the event is locked, dead or
--- missing.
-CREATE OR REPLACE FUNCTION tailcar_resend(job_type text, job_id text, generation integer, due timestamp with time zone)
- RETURNS boolean
+-- Has a new message sent for a job at the time `due`, or once the job is admitted if it is parked. The caller must have locked the
+-- job's row, and may then delete the current message.
+CREATE OR REPLACE FUNCTION tailcar_resend(id text, due timestamp with time zone)
+ RETURNS void
  LANGUAGE plpgsql
- SET enable_seqscan TO 'off'
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    -- The event may still be NEW, if the relay has sent it but not yet marked it. Raising send_round keeps that relay from
-    -- marking it as PUBLISHED, which would undo the resend.
-    update outbox_event
-       set status          = 'NEW',
-           send_round      = send_round + 1,
-           published_at    = null,
-           attempt_count   = 0,
-           next_attempt_at = due,
-           last_error      = null
-     where event_id = (select event_id
-                         from outbox_event
-                        where event_id = tailcar_event_id($1, $2, generation)
-                          and dead_reason is null
-                          for no key update skip locked);
-    return found;
+    -- A relay may have sent the job's message but not yet marked it. Raising send_round keeps that mark from undoing the resend.
+    update outbox
+       set (send_at, sent_at, hidden_until, send_round, send_failures, send_error) = (due, null, null, send_round + 1, 0, null)
+     where job_id = id collate "C" and not is_parked;
 end
 $function$;

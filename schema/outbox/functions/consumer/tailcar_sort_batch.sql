@@ -17,9 +17,9 @@ AS $function$
 begin
     return query
     select message.place, row_number() over (order by coalesce(lease_until, enqueued_at), message.place),
-           tailcar_needs(status, max_attempts - attempt_count, blocked_count, last_ending, payload_bytes), job.job_type
+           tailcar_needs(status, max_attempts - attempt_count, blocked_count, last_ending, payload_bytes), outbox.job_type collate "default"
       from unnest(messages) with ordinality as message (body, place)
      cross join tailcar_read_message(body) as asked
-      left join job on job.job_id = any(array[asked.job_id]) and status not in ('SUCCEEDED', 'DEAD');
+      left join outbox on outbox.job_id = any(array[asked.job_id]);
 end
 $function$;

@@ -13,11 +13,11 @@ declare
 begin
     loop
         due := clock_timestamp() + wait;
-        -- The event of a job in a group is parked, so its time is found in tailcar_turn.
+        -- A parked job has no time to be sent, but its turn has one to be woken.
         exit when wait >= interval '30 min' or not exists (
-            (select from outbox_event
-              where destination = queue collate "C" and status = 'NEW' and next_attempt_at between due - span and due + span
-              order by next_attempt_at)
+            (select from outbox
+              where destination = queue collate "C" and send_at between due - span and due + span
+              order by send_at)
             union all
             (select from tailcar_turn
               where destination = queue collate "C" and wake_at between due - span and due + span

@@ -31,12 +31,11 @@ begin
     return (
         select case
             when job.job_type <> job_type collate "C" then 'TYPE'
-            -- Python stores the names of a model's unset fields under this key, which is no part of the request.
-            when job.payload - 'tailcar:unset' <> payload - 'tailcar:unset' then 'PAYLOAD'
+            when job.payload <> payload then 'PAYLOAD'
             when job.destination <> destination collate "C" then 'DESTINATION'
             when (job.dataset, job.window_start, job.window_generation)
                  is distinct from (dataset collate "C", window_start, window_generation) then 'WINDOW'
-            when job.requested_at is not null and nullif(job.group_name, '') is distinct from group_name collate "C" then 'GROUP'
+            when job.requested_at is not null and job.group_name is distinct from group_name collate "C" then 'GROUP'
             when job.dead_reason = 'CANCELLED' and job.is_cancelled_by_service then 'CANCELLED'
             when job.requested_at is not null and not exists (
                 select
@@ -49,7 +48,7 @@ begin
                        as matching (instant)
                  where due_at between instant - slack and instant + slack) then 'TIME'
         end
-          from job
+          from tailcar_job_detail as job
          where job.job_id = id collate "C");
 end
 $function$;

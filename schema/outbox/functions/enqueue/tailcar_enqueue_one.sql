@@ -10,31 +10,41 @@ CREATE OR REPLACE FUNCTION tailcar_enqueue_one(
     run_at timestamp with time zone,
     group_name text,
     reports_conflict boolean,
+    unset_fields jsonb DEFAULT NULL::jsonb,
     OUT job_id text,
     OUT outcome text,
     OUT difference text
 )
  RETURNS record
  LANGUAGE plpgsql
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    error constant text := coalesce(tailcar_key_error(key), tailcar_group_error(group_name),
-                                    tailcar_job_error(job_type, payload, destination, max_attempts, max_age));
+    error text;
 begin
-    if error is not null then
-        raise invalid_parameter_value using message = error;
+    -- Each transaction prepares only the expressions that it reaches, so the usual request is spared the full checks.
+    if (job_type <> '' and pg_catalog.jsonb_typeof(payload) = 'object' and key is distinct from ''
+        and pg_catalog.num_nonnulls(destination, max_attempts, max_age, group_name) = 0
+        and tailcar_outbox.tailcar_payload_is_small(payload)) is not true
+    then
+        error := coalesce(tailcar_outbox.tailcar_key_error(key), tailcar_outbox.tailcar_group_error(group_name),
+                          tailcar_outbox.tailcar_job_error(job_type, payload, destination, max_attempts, max_age));
+        if error is not null then
+            raise invalid_parameter_value using message = error;
+        end if;
+        max_age := pg_catalog.make_interval(secs => pg_catalog.ceil(extract(epoch from max_age)));
     end if;
-    job_id := tailcar_id_of_key(job_type, key);
-    outcome := tailcar_write_rows(job_id, job_type, destination, payload, max_attempts,
-                                  make_interval(secs => ceil(extract(epoch from max_age))), key, run_at, null, null, group_name);
+    job_id := tailcar_outbox.tailcar_id_of_key(job_type, key);
+    outcome := tailcar_outbox.tailcar_write_job(job_id, job_type, destination, payload, max_attempts, max_age, key, run_at, null, null,
+                                                group_name, unset_fields);
     if outcome in ('CREATED', 'KNOWN') then
         return;
     end if;
     difference := outcome;
     outcome := 'CONFLICT';
     if not reports_conflict then
-        perform tailcar_enqueue_conflict(format('the %s job with the key %s', to_json(job_type), to_json(left(key, 200))), difference);
+        perform tailcar_outbox.tailcar_enqueue_conflict(
+            pg_catalog.format('the %s job with the key %s', pg_catalog.to_json(job_type), pg_catalog.to_json(pg_catalog.left(key, 200))),
+            difference);
     end if;
 end
 $function$;

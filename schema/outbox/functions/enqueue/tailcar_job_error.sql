@@ -3,8 +3,7 @@ CREATE OR REPLACE FUNCTION tailcar_job_error(job_type text, payload jsonb, desti
  RETURNS text
  LANGUAGE sql
  STABLE PARALLEL SAFE
-AS $function$
-    select case
+    return case
         when coalesce(job_type, '') = '' then 'job_type is missing, empty or not text'
         when destination = '' then 'destination is missing, empty or not text'
         when jsonb_typeof(payload) is distinct from 'object' then 'payload is missing or not an object'
@@ -12,5 +11,4 @@ AS $function$
         when ceil(extract(epoch from max_age)) not between 1 and 999999999
         then 'max_age in seconds is not a whole number between 1 and 999999999'
         when not tailcar_payload_is_small(payload) then tailcar_payload_error(payload)
-    end
-$function$;
+    end;

@@ -7,13 +7,14 @@
 CREATE OR REPLACE FUNCTION tailcar_store_messages(job_ids text[], jobs text[], copies json)
  RETURNS text[]
  LANGUAGE plpgsql
+ SECURITY DEFINER
  SET plan_cache_mode TO 'force_generic_plan'
  SET enable_seqscan TO 'off'
  SET lock_timeout TO '5s'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    -- Known jobs are left out, because an insert would wait for any open transaction that has changed their rows.
+    -- Known jobs are left out, because an insert would wait for any open transaction that is deleting them.
     known   constant text[] := array(select job_id from job where job_id = any(job_ids collate "C"));
     created text[];
     kept    record;
@@ -34,9 +35,7 @@ begin
         insert into quarantined_message (message_id, queue, body, attributes, reason, detail)
         values (kept.job_id, kept.queue, kept.body, kept.attributes::json, 'UNSTORABLE', kept.detail)
             on conflict do nothing;
-        update job
-           set status = 'DEAD', dead_reason = 'UNSTORABLE', last_error = kept.detail, finished_at = now()
-         where job_id = kept.job_id collate "C";
+        perform tailcar_record_death(outbox, 'UNSTORABLE', kept.detail) from outbox where job_id = kept.job_id collate "C";
     end loop;
     return created;
 end

@@ -1,4 +1,4 @@
--- Calls tailcar_write_rows for a job without a group.
+-- Calls tailcar_write_job_as_owner, or tells a caller that may not do so which grant it lacks.
 CREATE OR REPLACE FUNCTION tailcar_write_job(
     job_id text,
     job_type text,
@@ -9,9 +9,17 @@ CREATE OR REPLACE FUNCTION tailcar_write_job(
     key text,
     run_at timestamp with time zone,
     ordering_key text,
-    trace_header text
+    trace_header text,
+    group_name text,
+    unset_fields jsonb
 )
  RETURNS text
- LANGUAGE sql
-    return tailcar_write_rows(job_id, job_type, destination, payload, max_attempts, max_age, key, run_at, ordering_key,
-                              trace_header, null);
+ LANGUAGE plpgsql
+AS $function$
+begin
+    if not pg_catalog.has_function_privilege('tailcar_outbox.tailcar_write_job_as_owner'::regproc, 'execute') then
+        perform tailcar_outbox.tailcar_refuse_writer();
+    end if;
+    return tailcar_outbox.tailcar_write_job_as_owner($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12);
+end
+$function$;

@@ -9,7 +9,7 @@ declare
     outcome    text;
     difference text;
 begin
-    select * into job_id, outcome, difference from tailcar_write_jobs(request);
+    select * into job_id, outcome, difference from tailcar_insert_jobs(request);
     if outcome = 'CONFLICT' and not ignores_conflict then
         perform tailcar_enqueue_conflict('job ' || job_id, difference);
     end if;

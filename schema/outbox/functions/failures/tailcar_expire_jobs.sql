@@ -29,20 +29,20 @@ declare
     bytes_max constant integer := 33554432;
     reads     integer := 0;
     bytes     integer := 0;
-    job_ids   text[] := '{}';
+    expired   jsonb[] := '{}';
     seen      record;
+    overdue   outbox;
+    death     job_death;
 begin
-    for seen in select job_id, enqueued_at, enqueued_at + max_age <= now() as is_overdue,
-                       coalesce(payload_bytes, pg_column_size(payload)) as size
-                  from job
-                 where finished_at is null and destination = queue collate "C"
-                   and enqueued_at between coalesce(since, '-infinity') and now()
+    for seen in select job_id, enqueued_at, enqueued_at + max_age <= now() as is_overdue
+                  from outbox
+                 where destination = queue collate "C" and enqueued_at between coalesce(since, '-infinity') and now()
                  order by enqueued_at
     loop
         -- resume_at is only a timestamp, so the next call starts again at the first job with that enqueued_at. If more than
         -- reads_max jobs had the same enqueued_at, every call would read the same ones and stop. So reads_max applies only once
         -- this call has reached a job that was enqueued after `since`.
-        if cardinality(job_ids) >= jobs_max or bytes >= bytes_max
+        if cardinality(expired) >= jobs_max or bytes >= bytes_max
            or reads >= reads_max and seen.enqueued_at is distinct from since then
             resume_at := seen.enqueued_at;
             exit;
@@ -50,44 +50,17 @@ begin
         reads := reads + 1;
         continue when seen.is_overdue is not true;
 
-        perform from job
-          where job_id = seen.job_id and enqueued_at + max_age <= now()
-            and (status in ('PENDING', 'RETRY') or lease_until < abandoned_before)
-            for no key update skip locked;
-        if found then
-            job_ids := job_ids || seen.job_id;
-            bytes := bytes + seen.size;
-        end if;
+        select * into overdue
+          from outbox
+         where job_id = seen.job_id and (enqueued_at + max_age <= now()) is true
+           and (lease_until is null or lease_until < abandoned_before)
+           for update skip locked;
+        continue when not found;
+        death := tailcar_record_death(overdue, tailcar_expiry_reason(overdue), null);
+        expired := expired || jsonb_build_object('job_id', death.job_id, 'job_type', death.job_type, 'dead_reason', death.dead_reason,
+                                                 'last_error', death.last_error);
+        bytes := bytes + coalesce(overdue.payload_bytes, (select pg_column_size(payload) from job where job_id = overdue.job_id));
     end loop;
-    if job_ids = '{}' then
-        dead := '[]';
-        return;
-    end if;
-
-    -- The expired jobs' unsent events are deleted, as they are when a job is cancelled. Otherwise they would all be delivered ahead
-    -- of the events of jobs that can still run.
-    with unsent as (
-        delete from outbox_event
-         where ctid = any(array(
-               select (select ctid
-                         from outbox_event
-                        where event_id = tailcar_event_id(job.job_type, job.job_id, job.redrive_generation)
-                          and published_at is null and dead_reason is null
-                          for update skip locked)
-                 from job
-                where job_id = any(job_ids)))
-        returning job_id, ordering_key
-    ), expired as (
-        update job
-           set status            = 'DEAD',
-               dead_reason       = tailcar_expiry_reason(job),
-               finished_at       = now(),
-               claimed_by        = null,
-               lease_until       = null,
-               kept_ordering_key = coalesce((select jsonb_object_agg(job_id, ordering_key) from unsent) ->> job_id, kept_ordering_key)
-         where job_id = any(job_ids)
-        returning job_id, job_type, dead_reason, last_error
-    )
-    select jsonb_agg(expired) into dead from expired;
+    dead := to_jsonb(expired);
 end
 $function$;

@@ -1,15 +1,14 @@
--- Takes the column `death` of a failure job, and returns whether the job that died has been redriven since. It takes no lock, so
--- that job can still be redriven just after the check.
-CREATE OR REPLACE FUNCTION tailcar_was_redriven(death jsonb)
+-- Returns whether the job whose death a failure job reports has been redriven since. It takes no lock, so that job can still be
+-- redriven just after the check.
+CREATE OR REPLACE FUNCTION tailcar_was_redriven(failure_job_id text)
  RETURNS boolean
  LANGUAGE plpgsql
- STABLE STRICT
- SET enable_seqscan TO 'off'
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+ STABLE
 AS $function$
+declare
+    reported constant jsonb := (select death from job where job_id = failure_job_id collate "C");
 begin
-    return exists (select from job
-                    where job_id = (tailcar_was_redriven.death ->> 'job_id') collate "C"
-                      and redrive_generation > (tailcar_was_redriven.death ->> 'redrive_generation')::integer);
+    return exists (select from tailcar_job_detail
+                    where job_id = (reported ->> 'job_id') collate "C" and redrive_generation > (reported ->> 'redrive_generation')::integer);
 end
 $function$;

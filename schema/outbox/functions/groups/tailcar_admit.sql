@@ -1,8 +1,8 @@
 -- Admits the parked jobs of a destination that its limits now allow to run. The relay and the workers call it before they read
--- events, and each call does a bounded amount of work. schema/README.md explains turns, notes, looks and bookmarks.
+-- messages, and each call does a bounded amount of work. schema/README.md explains turns, notes, looks and bookmarks.
 --
 -- The result says how many jobs were admitted, and how long the caller may wait before the next call if nothing changes. The
--- caller must send no event unless may_send is true. If has_rate is true, it must first pass its events to tailcar_hold_back.
+-- caller must send no message unless may_send is true. If has_rate is true, it must first pass its jobs to tailcar_hold_back.
 -- is_used says whether the destination has a limit or active groups.
 CREATE OR REPLACE FUNCTION tailcar_admit(
     queue text,
@@ -39,6 +39,8 @@ declare
     served   text[] := '{}';
     wakes    timestamptz;
     next     timestamptz;
+    uncounted text[];
+    touched   text[];
 begin
     select * into rule from tailcar_limit where destination = queue;
     rule.destination := queue;
@@ -50,8 +52,8 @@ begin
         wait := '10 ms';
         return;
     end if;
-    -- The steps below read the turns and notes that this trigger writes, so it must not wait for the commit.
-    set constraints job_lines_up immediate;
+    -- The steps below read the turns and notes that these triggers write, so they must not wait for the commit.
+    set constraints job_lines_up, job_leaves_line immediate;
     if rule.applied_until < 'infinity' then
         perform tailcar_apply_limit(rule, moment);
         wait := '0';
@@ -72,18 +74,25 @@ begin
     -- stays behind once the job has run. So while a bookmark is needed, the searches below look only one second ahead.
     until := case when mark.bookmark_id is null then 'infinity' else moment + interval '1 second' end;
 
-    if has_rate then
-        -- A job without a group is not parked when it is enqueued, so its event can be due although the rate has not
-        -- admitted it. Park such jobs first. Their events are older than those of the jobs that are admitted below, and
-        -- would be in their way.
-        may_send := cardinality(tailcar_hold_back(array(
-            select event_id
-              from (select event_id, send_round, created_at, next_attempt_at
-                      from outbox_event
-                     where destination = queue and status = 'NEW' and next_attempt_at between mark.events_from and now()
-                     order by next_attempt_at, sequence
-                     limit 1000) as due
-             where not tailcar_is_let_in(send_round, created_at, next_attempt_at)))) < 1000;
+    if coalesce(rule.rate, rule.group_rate) is not null then
+        -- A job without a group is not parked when it is enqueued, so it can be due although the rate has not admitted it. Such jobs
+        -- are older than those that are admitted below, and would be in their way. So would an admitted job that cannot start,
+        -- because it is locked.
+        select array_agg(job_id) filter (where turn_group is null and has_rate),
+               array_agg(job_id) filter (where turn_group is not null and may_be_locked)
+          into uncounted, touched
+          from (select job_id, turn_group, xmax <> 0 and xmax <> xmin as may_be_locked
+                  from outbox
+                 where destination = queue and send_at between mark.events_from and now()
+                   and (greatest(hidden_until, lease_until) > now()) is not true
+                 order by send_at, sequence
+                 limit 1000) as due;
+        if uncounted is not null then
+            may_send := cardinality(tailcar_hold_back(uncounted)) < 1000;
+        end if;
+        if touched is not null then
+            perform tailcar_lapse(id) from unnest(touched) as id where tailcar_is_locked(id);
+        end if;
     end if;
     woken := tailcar_wake(queue, null, 1000, mark.wakes_from, moment);
 

@@ -15,11 +15,10 @@ begin
     -- not parked, in order to park them. A job that is parked already only needs a note, which makes tailcar_admit evaluate its
     -- group. So one such job stands for all those with the same group and enqueued_at.
     with oldest as materialized (
-        select job_id, enqueued_at, tailcar_turn_group(coalesce(group_name, ''), death) as group_name,
-               ready_at is not null as is_parked
-          from job
-         where finished_at is null
-           and destination = rule.destination
+        select job_id, enqueued_at, coalesce(turn_group, case when is_failure_job then '' else tailcar_no_group() end) as group_name,
+               is_parked
+          from outbox
+         where destination = rule.destination
            and enqueued_at <= moment
            and (enqueued_at, job_id) > (rule.applied_until, rule.applied_id)
          order by enqueued_at

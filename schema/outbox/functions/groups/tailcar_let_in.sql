@@ -1,4 +1,4 @@
--- Admits the given jobs: it makes them and their events due, and counts them towards the rates. It skips any job that is locked
+-- Admits the given jobs: it makes their messages due, and counts them towards the rates. It skips any job that is locked
 -- or no longer waiting, and returns the ids of the others.
 CREATE OR REPLACE FUNCTION tailcar_let_in(rule tailcar_limit, job_ids text[], moment timestamp with time zone)
  RETURNS text[]
@@ -9,15 +9,14 @@ declare
     changes tailcar_admission[];
 begin
     with admitted as (
-        update job
-           set next_attempt_at = now(), ready_at = null
+        update outbox
+           set (is_parked, next_attempt_at, send_at, send_round) = (false, now(), now(), send_round + 1)
          where ctid = any(array(
                select ctid
-                 from job
-                where job_id = any(job_ids)
-                  and tailcar_turn_state(status, dead_reason, dismissed_at, ready_at, enqueued_at, moment) = 'waiting'
+                 from outbox
+                where job_id = any(job_ids) and tailcar_turn_state(outbox, moment) = 'waiting'
                   for no key update skip locked))
-        returning job_id, tailcar_event_id(job_type, job_id, redrive_generation) as event_id
+        returning job_id
     ), turned as (
         update tailcar_turn
            set state = 'admitted', wake_at = null, changed_by = default,
@@ -26,16 +25,6 @@ begin
                group_counted_at = case when group_name <> '' then tailcar_counted_at(rule.group_period, clock_timestamp()) end
          where job_id = any(array(select job_id from admitted))
         returning group_name, counted_at, group_counted_at
-    ), announced as (
-        update outbox_event
-           set status          = 'NEW',
-               send_round      = send_round + 1,
-               published_at    = null,
-               attempt_count   = 0,
-               next_attempt_at = now(),
-               created_at      = now(),
-               last_error      = null
-         where event_id = any(array(select event_id from admitted)) and dead_reason is null
     )
     select array(select job_id from admitted),
            array(select (rule.destination, counts.group_name, counts.admitted_at, count(*), null)::tailcar_admission

@@ -1,11 +1,9 @@
--- This trigger updates a job's row in tailcar_turn, and its event, to match its row in job. It also inserts a row into
--- tailcar_group_note, which makes tailcar_admit evaluate the job's group.
+-- This trigger updates a job's row in tailcar_turn to match the job's state. It also inserts a row into tailcar_group_note, which
+-- makes tailcar_admit evaluate the job's group.
 --
 -- It runs at the commit, and only then gives a new job its place. The writer still holds its row locks, so writers that change a
--- common row get their places in the order of their commits, whether they enqueue before or after that change.
---
--- For a new job it fires on the insert of the event. A batch inserts its jobs in the order of their ids, but its events in the
--- order that the writer gave.
+-- common row get their places in the order of their commits, whether they enqueue before or after that change. Nor does an open
+-- transaction that cancels a job keep the turn locked, which tailcar_lapse may have to change.
 CREATE OR REPLACE FUNCTION tailcar_line_up()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -15,78 +13,60 @@ CREATE OR REPLACE FUNCTION tailcar_line_up()
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    was           job;
-    its           job;
-    standing      text;
-    its_event     text;
-    wakes         timestamptz;
-    counted       timestamptz;
-    group_counted timestamptz;
-    unused        boolean;
+    id     constant text collate "C" := coalesce(new.job_id, old.job_id);
+    turn   tailcar_turn;
+    former tailcar_turn;
+    unused boolean;
+    is_new boolean;
 begin
-    if tg_op = 'TRUNCATE' then
-        delete from tailcar_turn;
-        delete from tailcar_admission where admitted_at = '-infinity';
-        return null;
-    elsif tg_op = 'INSERT' then
-        select * into its from job where job_id = new.job_id and group_name is not null;
-    else
-        was := old;
-        its := new;
-    end if;
-    if its.job_id is not null then
-        standing := tailcar_turn_state(its.status, its.dead_reason, its.dismissed_at, its.ready_at, its.enqueued_at, clock_timestamp());
-        its_event := tailcar_event_id(its.job_type, its.job_id, its.redrive_generation);
+    -- The job may have changed again since the change that fired this trigger, so its present state decides.
+    select destination, turn_group, job_type, enqueued_at, standing,
+           case when standing = 'waiting' then enqueued_at + max_age when is_parked then greatest(next_attempt_at, enqueued_at) end,
+           -- A job that comes under a limit only after its commit keeps the position that it had.
+           case when tg_op = 'UPDATE' then sequence end, status = 'PENDING'
+      into turn.destination, turn.group_name, turn.job_type, turn.enqueued_at, turn.state, turn.wake_at, turn.place, is_new
+      from outbox
+     cross join lateral (select tailcar_turn_state(outbox, clock_timestamp())) as derived (standing)
+     where job_id = id and turn_group is not null;
+    if not found then
+        select destination, turn_group, job_type, enqueued_at, case when dismissed_at is null then 'dead' else 'left' end
+          into turn.destination, turn.group_name, turn.job_type, turn.enqueued_at, turn.state
+          from job_death
+         where job_id = id and turn_group is not null and (dead_reason <> 'STALE') is true;
     end if;
 
-    if standing is null then
-        delete from tailcar_turn where job_id = was.job_id returning counted_at, group_counted_at into counted, group_counted;
-    else
-        if was.group_name is not null and was.ready_at is null then
-            select counted_at, group_counted_at into counted, group_counted from tailcar_turn where job_id = was.job_id;
+    if not found then
+        delete from tailcar_turn where job_id = id returning * into former;
+        if not found then
+            return null;
         end if;
-        wakes := case when standing = 'waiting' then its.enqueued_at + its.max_age
-                      when its.ready_at is not null then greatest(its.ready_at, its.enqueued_at)
-                 end;
+    else
+        if tg_op <> 'INSERT' then
+            select * into former from tailcar_turn where job_id = id;
+        end if;
         insert into tailcar_turn as known (job_id, destination, group_name, job_type, place, state, enqueued_at, wake_at)
-        values (its.job_id, its.destination, tailcar_turn_group(its.group_name, its.death), its.job_type,
-                -- A job that comes under a limit only after its commit keeps the position of its event.
-                coalesce((select sequence from outbox_event where tg_op = 'UPDATE' and event_id = its_event),
-                         nextval('outbox_event_sequence_seq')),
-                standing, its.enqueued_at, wakes)
+        values (id, turn.destination, turn.group_name, turn.job_type, coalesce(turn.place, nextval('tailcar_order_seq')), turn.state,
+                turn.enqueued_at, turn.wake_at)
             on conflict (job_id) do update
            set (state, enqueued_at, wake_at, changed_by) = (excluded.state, excluded.enqueued_at, excluded.wake_at, default),
                (counted_at, group_counted_at, has_lapsed) = (null, null, false),
-               admitted_at = case when its.status <> 'PENDING' then known.admitted_at end;
-    end if;
-    if found then
-        if coalesce(counted, group_counted) is not null then
-            -- A rate gets an admission back (see tailcar_refund) if the job never started. Either the job was not
-            -- claimed, or its consumer has given it back with the ending `skip`. That is the only ending which lowers
-            -- attempt_count without raising blocked_count or deferred_count.
-            unused := was.status <> 'CLAIMED'
-                      or (its.status, its.attempt_count + 1, its.blocked_count, its.deferred_count)
-                         is not distinct from ('RETRY', was.attempt_count, was.blocked_count, was.deferred_count);
-        end if;
-        insert into tailcar_group_note (destination, group_name, counted_at, group_counted_at, is_unused, wake_at)
-        values (coalesce(its.destination, was.destination),
-                tailcar_turn_group(coalesce(its.group_name, was.group_name), coalesce(its.death, was.death)),
-                counted, group_counted, unused, wakes);
+               admitted_at = case when is_new is not true then known.admitted_at end;
     end if;
 
-    if tg_op = 'UPDATE' and its.ready_at is not null then
-        -- Park the job's event too. If the event is locked, the relay is sending it. The consumer will then find that the job is
-        -- not due, and park the event itself.
-        update outbox_event
-           set next_attempt_at = tailcar_parked(), send_round = send_round + 1
-         where event_id = (select event_id
-                             from outbox_event
-                            where event_id = its_event
-                              and published_at is null
-                              and dead_reason is null
-                              and next_attempt_at <> tailcar_parked()
-                              for no key update skip locked);
+    if coalesce(former.counted_at, former.group_counted_at) is not null then
+        -- A rate gets an admission back (see tailcar_refund) if the job never started. Either the job was not claimed, or its
+        -- consumer has given it back with the ending `skip`. That is the only ending which lowers attempt_count without raising
+        -- another count.
+        unused := true;
+        if tg_table_name = 'outbox' then
+            unused := old.claimed_by is null
+                      or (new.attempt_count + 1, new.blocked_count, new.deferred_count)
+                         is not distinct from (old.attempt_count, old.blocked_count, old.deferred_count);
+        end if;
     end if;
+    insert into tailcar_group_note (destination, group_name, counted_at, group_counted_at, is_unused, wake_at)
+    values (coalesce(turn.destination, former.destination), coalesce(turn.group_name, former.group_name),
+            former.counted_at, former.group_counted_at, unused, turn.wake_at);
     return null;
 end
 $function$;

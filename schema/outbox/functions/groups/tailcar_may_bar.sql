@@ -3,8 +3,6 @@
 CREATE OR REPLACE FUNCTION tailcar_may_bar(queue text)
  RETURNS boolean
  LANGUAGE plpgsql
- SECURITY DEFINER
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
     return (select true from tailcar_turn where destination = queue collate "C" and state = 'pausing' order by group_name limit 1)

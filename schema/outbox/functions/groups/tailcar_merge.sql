@@ -12,9 +12,7 @@ declare
 begin
     -- Lock the newest job first. Otherwise it could be cancelled while the older ones are made STALE, and no job at all would
     -- run.
-    perform from job
-      where job_id = newest and tailcar_turn_state(status, dead_reason, dismissed_at, ready_at, enqueued_at, moment) = 'waiting'
-        for no key update skip locked;
+    perform from outbox where job_id = newest and tailcar_turn_state(outbox, moment) = 'waiting' for no key update skip locked;
     if not found then
         return false;
     end if;
@@ -34,14 +32,11 @@ begin
                                          order by place desc
                                          limit most) as earlier
                     where turn.job_id = newest and turn.job_type = any(job_types));
-    update job
-       set status = 'DEAD', dead_reason = 'STALE', finished_at = clock_timestamp(), last_error = 'replaced by job ' || newest
-     where ctid = any(array(
-           select ctid
-             from job
-            where job_id = any(older)
-              and tailcar_turn_state(status, dead_reason, dismissed_at, ready_at, enqueued_at, moment) in ('retrying', 'waiting')
-              for no key update skip locked));
+    perform tailcar_record_death(replaced, 'STALE', 'replaced by job ' || newest)
+       from (select outbox as replaced
+               from outbox
+              where job_id = any(older) and tailcar_turn_state(outbox, moment) in ('retrying', 'waiting')
+                for update skip locked) as locked;
     get diagnostics merged = row_count;
     return merged = cardinality(older) and merged < most;
 end

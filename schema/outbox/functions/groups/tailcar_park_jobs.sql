@@ -7,14 +7,18 @@ AS $function$
 declare
     parked integer;
 begin
-    update job
-       set group_name = coalesce(group_name, ''), ready_at = next_attempt_at, next_attempt_at = tailcar_parked()
+    update outbox
+       set is_parked = true,
+           -- A failure job waits only for its destination's rate. In an ordered group it would wait forever behind the dead job that
+           -- it reports.
+           turn_group = coalesce(turn_group, case when is_failure_job then '' else tailcar_no_group() end),
+           (send_at, sent_at, hidden_until, send_round, send_failures, send_error) = (null, null, null, send_round + 1, 0, null)
      where ctid = any(array(
            select ctid
-             from job
+             from outbox
             where job_id = any(job_ids)
-              and status in ('PENDING', 'RETRY')
-              and ready_at is null
+              and status <> 'CLAIMED'
+              and not is_parked
               and job_type not in ('tailcar-event', 'tailcar-smoke')
               for no key update skip locked));
     get diagnostics parked = row_count;

@@ -1,30 +1,18 @@
 -- Snoozes a job as tailcar_give_back does, and keeps the other jobs of its group from starting until it is due again. A job
 -- without a group waits alone, since the others need not call the same service.
-CREATE OR REPLACE FUNCTION tailcar_pause_group(
-    id text,
-    holder uuid,
-    attempt integer,
-    generation integer,
-    delay interval,
-    error text,
-    OUT outcome text,
-    OUT due timestamp with time zone
-)
+CREATE OR REPLACE FUNCTION tailcar_pause_group(held outbox, delay interval, error text, OUT outcome text, OUT due timestamp with time zone)
  RETURNS record
  LANGUAGE plpgsql
- SECURITY DEFINER
- SET enable_seqscan TO 'off'
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
     turn tailcar_turn;
 begin
-    select * into turn from tailcar_turn where job_id = id and group_name not in ('', tailcar_no_group());
+    select * into turn from tailcar_turn where job_id = held.job_id and group_name not in ('', tailcar_no_group());
     if found then
         set constraints job_lines_up immediate;
     end if;
-    select * into outcome, due from tailcar_give_back(id, holder, attempt, generation, 'defer', delay, error, null);
-    if outcome <> 'lost' and turn.job_id is not null then
+    select * into outcome, due from tailcar_give_back(held, 'defer', delay, error, null);
+    if turn.job_id is not null then
         -- The group is locked only after the job's row. Waiting for that row can take long, and must not hold up the group's
         -- other jobs.
         perform pg_advisory_xact_lock(hashtext('tailcar_pause_group'), hashtext(turn.destination || ' ' || turn.group_name));
@@ -32,7 +20,7 @@ begin
         -- miss the turn. The next two updates are exceptions. The first changes this job's turn, whose changed_by the trigger
         -- job_lines_up has just set. The second changes pausing turns to retrying, and a bookmark covers both of these states
         -- with the same ranges, in tailcar_group_bookmark.held.
-        update tailcar_turn set state = 'pausing' where job_id = id and state = 'retrying';
+        update tailcar_turn set state = 'pausing' where job_id = held.job_id and state = 'retrying';
         -- If several jobs have paused the group, only the one with the longest wait stays pausing. An operator can then end the
         -- pause by running that one job.
         update tailcar_turn

@@ -10,16 +10,16 @@ AS $function$
 #variable_conflict use_column
 begin
     return query
-    -- Assigning next_attempt_at to itself fires the trigger job_lines_up, which writes the turn.
-    update job
-       set next_attempt_at = next_attempt_at, last_requeued_at = now(), requeue_count = requeue_count + 1
+    -- Assigning is_parked fires the trigger job_lines_up, which writes the turn.
+    update outbox
+       set is_parked = true, last_requeued_at = now(), requeue_count = requeue_count + 1
      where ctid = any(array(
            select ctid
-             from job
+             from outbox
             where job_id = any(array(select id
                                        from unnest(job_ids) as id
                                       where (select true from tailcar_turn where tailcar_turn.job_id = id) is null))
-              and ready_at is not null
+              and is_parked
               for no key update skip locked))
     returning job_id, requeue_count;
 end

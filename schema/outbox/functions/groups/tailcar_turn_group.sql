@@ -1,9 +1,7 @@
--- Returns the group in which a job takes its turn, from the job's columns of the same names.
---
--- A failure job keeps the empty name, to which only the destination's rate applies. In an ordered group it would wait forever
--- behind the dead job that it reports.
-CREATE OR REPLACE FUNCTION tailcar_turn_group(group_name text, death jsonb)
+-- Returns the group in which a new job takes its turn, or null if it needs none. Under a limit for each group, the jobs without
+-- a group form one.
+CREATE OR REPLACE FUNCTION tailcar_turn_group(group_name text, rule tailcar_limit)
  RETURNS text
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE
-    return case when group_name = '' and death is null then tailcar_no_group() else group_name end;
+    return coalesce(group_name, case when coalesce((rule).concurrency, (rule).group_rate) is not null then tailcar_no_group() end);

@@ -26,7 +26,9 @@ begin
     return json_build_object(
         'waits_for', coalesce(seen.waits_for, 'admission'),
         'holder', seen.holder,
-        'holder_state', (select tailcar_state(status, enqueued_at, dead_reason, dismissed_at) from job where job_id = seen.holder),
+        'holder_state', (select tailcar_state(status, enqueued_at, dead_reason, dismissed_at)
+                           from tailcar_job_detail
+                          where job_id = seen.holder),
         'until', case when seen.waits_for is not null then seen.look_at end,
         'ahead', (select count(*)
                     from (select from tailcar_turn

@@ -10,7 +10,7 @@ begin
     return array(
         select locked.job_id
           from (select job_id from tailcar_turns(queue, name, 'waiting', places) limit most + 1000) as turn
-         cross join lateral (select job_id from job where job_id = turn.job_id for no key update skip locked) as locked
+         cross join lateral (select job_id from outbox where job_id = turn.job_id for no key update skip locked) as locked
          limit most);
 end
 $function$;

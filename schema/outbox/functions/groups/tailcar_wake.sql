@@ -9,39 +9,38 @@ CREATE OR REPLACE FUNCTION tailcar_wake(queue text, name text, most integer, sin
 AS $function$
 declare
     bytes_max constant integer := 33554432;
-    woken     integer;
+    bytes     integer := 0;
+    woken     integer := 0;
+    job_ids   text[] := '{}';
+    its       outbox;
 begin
-    -- For a job that has not expired, this update changes no value. It still fires the trigger job_lines_up, which
-    -- gives the turn its new state.
-    with written as (
-        update job
-           set (status, dead_reason, finished_at) = (
-                   select case when is_expired then 'DEAD' else status end,
-                          case when is_expired then tailcar_expiry_reason(job) end,
-                          case when is_expired then moment end
-                     from (select enqueued_at + max_age <= moment) as age (is_expired))
-         where ctid = any(array(
-               select ctid
-                 from (select locked.ctid, sum(bytes) over (rows between unbounded preceding and 1 preceding) as bytes_before
-                         from ((select job_id
-                                  from tailcar_turn
-                                 where name is null and destination = queue and wake_at between since and moment
-                                 order by wake_at, place)
-                               union all
-                               (select job_id
-                                  from tailcar_turn
-                                 where destination = queue and group_name = name
-                                   and case when state <> 'waiting' then wake_at end between since and moment
-                                 order by case when state <> 'waiting' then wake_at end)) as turn
-                        cross join lateral (select ctid, case when enqueued_at + max_age <= moment then payload_bytes end as bytes
-                                              from job
-                                             where job_id = turn.job_id and ready_at is not null
-                                               for no key update skip locked) as locked
-                        limit most) as due
-                where coalesce(bytes_before, 0) < bytes_max))
-        returning case when status = 'DEAD' then payload_bytes end as bytes
-    )
-    select case when sum(bytes) >= bytes_max then most else count(*) end into woken from written;
-    return woken;
+    for its in select locked.*
+                 from ((select job_id
+                          from tailcar_turn
+                         where name is null and destination = queue and wake_at between since and moment
+                         order by wake_at, place)
+                       union all
+                       (select job_id
+                          from tailcar_turn
+                         where destination = queue and group_name = name
+                           and case when state <> 'waiting' then wake_at end between since and moment
+                         order by case when state <> 'waiting' then wake_at end)) as turn
+                cross join lateral (select * from outbox where job_id = turn.job_id and is_parked for no key update skip locked) as locked
+                limit most
+    loop
+        woken := woken + 1;
+        if its.enqueued_at + its.max_age <= moment then
+            perform tailcar_record_death(its, tailcar_expiry_reason(its), null);
+            bytes := bytes + coalesce(its.payload_bytes, 0);
+            exit when bytes >= bytes_max;
+        else
+            job_ids := job_ids || its.job_id;
+        end if;
+    end loop;
+    if job_ids <> '{}' then
+        -- This changes no value. It fires the trigger job_lines_up, which gives each turn its new state.
+        update outbox set is_parked = true where job_id = any(job_ids);
+    end if;
+    return case when bytes >= bytes_max then most else woken end;
 end
 $function$;

@@ -4,39 +4,47 @@ CREATE OR REPLACE FUNCTION tailcar_cancel(job_id text, by_service boolean, OUT o
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER
+ SET enable_seqscan TO 'off'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
+declare
+    id   constant text collate "C" := job_id;
+    its  outbox;
+    dead job_death;
 begin
     -- When an integration event dies, it gets a job of the type tailcar-event, through which an operator can redrive it. Such a
     -- job is reported as UNKNOWN, since cancelling it would not stop the relay from sending the redriven event.
-    select tailcar_state(status, tailcar_due_at(enqueued_at), dead_reason, dismissed_at) into was
-      from job
-     where job.job_id = $1 and job_type <> 'tailcar-event'
-       for no key update;
+    perform from job where job.job_id = id and job_type <> 'tailcar-event' for no key update;
     if not found then
         outcome := 'UNKNOWN';
         return;
     end if;
-    update job
-       set status       = 'DEAD',
-           dead_reason  = 'CANCELLED',
-           last_error   = case status
-                              when 'CLAIMED' then 'cancelled while it ran'
-                              when 'DEAD' then 'cancelled while it was dead of ' || dead_reason || coalesce(': ' || last_error, '')
-                              else last_error
-                          end,
-           claimed_by   = null,
-           lease_until  = null,
-           finished_at  = clock_timestamp(),
-           dismissed_at = clock_timestamp(),
-           is_cancelled_by_service = by_service
-     where job.job_id = $1
-       and was not in ('succeeded', 'cancelled')
-       -- A job that died as STALE was obsolete, for example because a newer job replaced it. Nothing can run such a job again, so
-       -- it needs no cancelling.
-       and dead_reason is distinct from 'STALE'
-       -- A handler cannot cancel its own job from within the job's transaction, which is about to complete it.
-       and (claimed_by::text = current_setting('tailcar.claim', true)) is not true;
-    outcome := case when found then 'CANCELLED' else 'FINISHED' end;
+    outcome := 'FINISHED';
+
+    select * into its from outbox where outbox.job_id = id for update;
+    if found then
+        was := tailcar_state(its.status, tailcar_due_at(its.enqueued_at), null, null);
+        -- A handler cannot cancel its own job from within the job's transaction, which is about to complete it.
+        if (its.claimed_by::text = current_setting('tailcar.claim', true)) is not true then
+            perform tailcar_record_death(its, 'CANCELLED', case when was = 'running' then 'cancelled while it ran' end, by_service);
+            outcome := 'CANCELLED';
+        end if;
+        return;
+    end if;
+
+    -- The job has ended, and the lock on its row in job keeps it from returning to the outbox.
+    select * into dead from job_death where job_death.job_id = id for no key update;
+    was := case when found then tailcar_state('DEAD', null, dead.dead_reason, dead.dismissed_at) else 'succeeded' end;
+    -- A job that died as STALE was obsolete, for example because a newer job replaced it. Nothing can run it again.
+    if was = 'dead' and dead.dead_reason <> 'STALE' then
+        update job_death
+           set dead_reason  = 'CANCELLED',
+               last_error   = 'cancelled while it was dead of ' || dead_reason || coalesce(': ' || last_error, ''),
+               finished_at  = clock_timestamp(),
+               dismissed_at = clock_timestamp(),
+               is_cancelled_by_service = by_service
+         where job_death.job_id = id;
+        outcome := 'CANCELLED';
+    end if;
 end
 $function$;

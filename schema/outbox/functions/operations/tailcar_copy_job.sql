@@ -27,7 +27,7 @@ declare
     error    constant text := tailcar_job_error('any', coalesce(payload, '{}'), null, null, null);
     digest   text;
     seen     jsonb;
-    original job;
+    original tailcar_job_detail;
     version  jsonb;
     moved_to text;
     run_at   timestamptz;
@@ -58,7 +58,7 @@ begin
          where earlier.result @> jsonb_build_object('copied', jsonb_build_array(id)) and selection -> 'preview' = to_jsonb(preview);
     end if;
 
-    select * into original from job where job_id = id collate "C";
+    select * into original from tailcar_job_detail where job_id = id collate "C";
     select destination into moved_to
       from tailcar_job_type
      where job_type = original.job_type collate "C" and destination <> original.destination and held_until > now()
@@ -67,7 +67,7 @@ begin
                                         union all
                                         select destination from tailcar_limit where held_until > now());
     select * into rule from tailcar_limit where destination = coalesce(moved_to, original.destination) and original.death is null;
-    is_debounced := (original.group_name <> '' and original.job_type collate "C" = any(rule.replaces)) is true;
+    is_debounced := (original.group_name is not null and original.job_type collate "C" = any(rule.replaces)) is true;
     run_at := case when original.enqueued_at > clock_timestamp() then original.enqueued_at end;
     version := tailcar_job_version(original.created_at, original.redrive_generation);
     outcome := case
@@ -75,9 +75,7 @@ begin
         when original.job_id is null then 'missing'
         when version <> seen -> 'version' or preview is not null and moved_to is distinct from seen ->> 'moved_to' then 'changed'
         when original.job_type in ('tailcar-event', 'tailcar-smoke') then 'not_copyable'
-        when exists (select from collection_window
-                      where (dataset, window_start) = (original.dataset, original.window_start)
-                        and generation > original.window_generation) then 'stale'
+        when tailcar_has_newer_window(id) then 'stale'
         else 'copied'
     end;
 
@@ -88,23 +86,26 @@ begin
         key := coalesce(substring(original.job_key from '^(cron:[0-9-]{10}T[0-9:]{8}Z)(?:#[0-9]+)?$') || '#' || (1000000 + preview),
                         concat_ws(':', left(original.job_key, 230), 'copy-' || preview));
         copy_id := tailcar_id_of_key(original.job_type, key);
-        if tailcar_write_rows(
+        if tailcar_write_job_as_owner(
                copy_id, original.job_type, coalesce(moved_to, original.destination), coalesce(payload, original.payload),
-               original.max_attempts, original.max_age, key, run_at,
-               coalesce((select ordering_key
-                           from outbox_event
-                          where event_id = tailcar_event_id(original.job_type, original.job_id, original.redrive_generation)),
-                        original.kept_ordering_key),
-               null, nullif(original.group_name, '')) <> 'CREATED'
+               original.max_attempts, original.max_age, key, run_at, original.ordering_key, null, original.group_name,
+               (select unset_fields from job where job_id = id collate "C" and payload is null)) <> 'CREATED'
         then
             raise invalid_parameter_value using message = format('a job has the key %s already; preview the copy again', key);
         end if;
-        update job
-           set (artifact_key, artifact_offset, artifact_length)
-                 = (original.artifact_key, original.artifact_offset, original.artifact_length),
-               (dataset, window_start, window_generation) = (original.dataset, original.window_start, original.window_generation),
-               death = original.death
-         where job_id = copy_id collate "C" and num_nonnulls(original.artifact_key, original.dataset, original.death) > 0;
+        if num_nonnulls(original.artifact_key, original.dataset, original.death) > 0 then
+            update job
+               set (artifact_key, artifact_offset, artifact_length)
+                     = (original.artifact_key, original.artifact_offset, original.artifact_length),
+                   (dataset, window_start, window_generation) = (original.dataset, original.window_start, original.window_generation),
+                   death = original.death
+             where job_id = copy_id collate "C";
+            update outbox
+               set has_window = original.dataset is not null, is_failure_job = original.death is not null,
+                   turn_group = case when original.death is null then turn_group when is_parked then '' end
+             where job_id = copy_id collate "C";
+            insert into job_artifact (job_id, artifact_key) select copy_id, original.artifact_key where original.artifact_key is not null;
+        end if;
         -- For a debounced type (the limit `latest`), a group's newest job replaces the older ones. A copy of old
         -- work must not replace a newer job. So the copy's turn gets a negative place, which puts it before every job
         -- that was enqueued normally. tailcar_line_up keeps that place.

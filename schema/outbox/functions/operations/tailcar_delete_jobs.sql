@@ -1,5 +1,5 @@
 -- Deletes jobs in two steps. A call with job_ids only records a preview. A call with that preview's action_id in `preview` deletes
--- those of its jobs that have not changed since, and triggers delete their events, failures and turns. `facts` names the ordered
+-- those of its jobs that have not changed since, and a trigger deletes their other rows. `facts` names the ordered
 -- groups that the deletion unblocks. An id may also be that of an integration event, which counts as finished once it is sent.
 --
 -- A failure job has the payload of the job that died, so a preview adds those of each finished job, and their copies.
@@ -33,16 +33,13 @@ begin
             raise invalid_parameter_value using message = format('%s is no preview of this action', preview);
         end if;
         job_ids := array(select jsonb_object_keys(versions));
-        perform from job
-          where job_id = any(job_ids collate "C") and tailcar_job_version(created_at, redrive_generation) = versions -> job_id
-          order by job_id
-            for update;
+        perform from job where job_id = any(job_ids collate "C") order by job_id for update;
     else
         job_ids := job_ids || array(
             select failure.job_id
               from unnest(job_ids collate "C") as asked (id)
               join job as failure on failure.job_key >= 'failure:' || id and failure.job_key < 'failure:' || id || ';'
-             where failure.death ->> 'job_id' = id and not exists (select from job where job_id = id and finished_at is null));
+             where failure.death ->> 'job_id' = id and not exists (select from outbox where job_id = id));
     end if;
 
     with judged as materialized (
@@ -54,8 +51,8 @@ begin
                     else 'deleted'
                end as outcome
           from (select distinct unnest(job_ids) collate "C") as asked (id)
-          left join job on job.job_id = any(array[id])
-          left join outbox_event as event on event.event_id = any(array[id]) and event.job_id is null
+          left join lateral (select * from tailcar_job_detail where job_id = id limit 1) as job on true
+          left join integration_event as event on event.event_id = any(array[id]) and event.job_id is null
          cross join tailcar_job_version(coalesce(job.created_at, event.created_at), job.redrive_generation) as version
     )
     select (select coalesce(jsonb_object_agg(outcome, ids), '{}')
@@ -84,7 +81,7 @@ begin
 
     if preview is not null then
         delete from job where job_id = any(doomed collate "C");
-        delete from outbox_event where event_id = any(doomed collate "C");
+        delete from integration_event where event_id = any(doomed collate "C");
         delete from quarantined_message where message_id = any(doomed collate "C");
     end if;
     insert into operator_action as recorded (action, who, why, selection, dry_run, result)

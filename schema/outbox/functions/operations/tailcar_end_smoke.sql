@@ -7,7 +7,9 @@ CREATE OR REPLACE FUNCTION tailcar_end_smoke(run text, job_ids text[])
 AS $function$
 begin
     delete from artifact where key = 'artifacts/' || run and owner = 'smoke';
-    delete from job where job_id = any(job_ids) and job_type = 'tailcar-smoke' and finished_at is not null;
+    delete from job
+     where job_id = any(job_ids) and job_type = 'tailcar-smoke'
+       and not exists (select from outbox where outbox.job_id = job.job_id);
     return (select count(*) from job where job_id = any(job_ids));
 end
 $function$;

@@ -2,9 +2,9 @@
 -- or null if there are none. A service may have created them there by accident: up to 0.1.4, an upgrade through a pooler could
 -- leave that schema in the search path of its sessions.
 --
--- This function tells Tailcar's objects from others by their names, so every object that a later release adds must have a name that
--- begins with tailcar_. For a table the prefix is not enough, and its name must also be added to the list below. A service's own
--- table may have the same prefix, and if it were taken for Tailcar's, uninstalling would drop it with its rows.
+-- This function tells Tailcar's objects from others by their names. A table counts as Tailcar's only if it is in the list below, since
+-- a service's own table may have the prefix tailcar_ too, and uninstalling would drop it with its rows. For any other object the
+-- prefix is enough.
 CREATE OR REPLACE FUNCTION tailcar_foreign_objects()
  RETURNS text
  LANGUAGE sql
@@ -20,8 +20,9 @@ AS $function$
      where refclassid = 'pg_catalog.pg_namespace'::regclass and refobjid = to_regnamespace('tailcar_outbox') and deptype = 'n'
        and (type = 'table' or not starts_with(identity, 'tailcar_outbox.tailcar_'))
        and coalesce(name, '') not in (
-               '_sqlx_migrations', 'artifact', 'collection_window', 'job', 'job_failure', 'lane', 'operator_action',
-               'outbox_event', 'quarantined_message', 'tailcar_admission', 'tailcar_backlog', 'tailcar_bookmark', 'tailcar_fence',
+               '_sqlx_migrations', 'artifact', 'collection_window', 'integration_event', 'job', 'job_artifact', 'job_death',
+               'job_failure', 'job_success', 'jobs', 'lane', 'operator_action', 'outbox',
+               'quarantined_message', 'tailcar_admission', 'tailcar_backlog', 'tailcar_bookmark', 'tailcar_fence',
                'tailcar_group_bookmark', 'tailcar_group_look', 'tailcar_group_note', 'tailcar_hold', 'tailcar_host',
                'tailcar_job_type', 'tailcar_limit', 'tailcar_received_queue', 'tailcar_retention', 'tailcar_runner',
                'tailcar_schedule', 'tailcar_start_failure', 'tailcar_throughput', 'tailcar_turn', 'tailcar_type_throughput',

@@ -14,8 +14,9 @@ declare
 begin
     for name, numbers in
         select sequence, string_agg(format('(select %s limit $1)', source), ' union all ')
-          from (values ('outbox_event_sequence_seq', 'sequence from outbox_event'),
-                       ('outbox_event_sequence_seq', 'place from tailcar_turn'),
+          from (values ('tailcar_order_seq', 'sequence from outbox'),
+                       ('tailcar_order_seq', 'max(sequence) from integration_event'),
+                       ('tailcar_order_seq', 'place from tailcar_turn'),
                        ('operator_action_action_id_seq', 'max(action_id) from operator_action'),
                        ('tailcar_group_note_note_id_seq', 'note_id from tailcar_group_note'),
                        ('tailcar_bookmark_bookmark_id_seq', 'bookmark_id from tailcar_bookmark'),

@@ -20,7 +20,7 @@ begin
                           'identity', pg_catalog.json_build_object('run', run, 'destination', destination, 'number', number)))
                  from pg_catalog.unnest(destinations) as destination
                 cross join generate_series(1, 5) as number)) as enqueued;
-    update job
+    update outbox
        set status = 'RETRY', next_attempt_at = now() + make_interval(secs => late_seconds)
      where job_id = any(job_ids) and destination = late and status = 'PENDING';
     -- The row is dated 1970, which is beyond any grace period, so that the sweeper deletes the object at once.

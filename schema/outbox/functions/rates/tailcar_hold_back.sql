@@ -1,7 +1,7 @@
--- Subjects jobs without a group to the rate of their destination. It parks those jobs of the given events that have never been
--- admitted, and returns the ids of their events, which the caller must not send. Since this happens just before sending,
--- enqueuing such a job need not read the limits.
-CREATE OR REPLACE FUNCTION tailcar_hold_back(event_ids text[])
+-- Subjects jobs without a group to the rate of their destination. It parks those of the given jobs that have never been admitted,
+-- and returns their ids. The caller must not send their messages. Since this happens just before sending, enqueuing such a job need
+-- not read the rate.
+CREATE OR REPLACE FUNCTION tailcar_hold_back(job_ids text[])
  RETURNS text[]
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -11,17 +11,13 @@ CREATE OR REPLACE FUNCTION tailcar_hold_back(event_ids text[])
  SET lock_timeout TO '5s'
 AS $function$
 declare
-    held    text[];
-    job_ids text[];
+    held constant text[] := (select array_agg(job_id)
+                               from outbox
+                              where job_id = any(job_ids) and turn_group is null and status <> 'CLAIMED'
+                                and job_type not in ('tailcar-event', 'tailcar-smoke'));
 begin
-    select array_agg(event_id), array_agg(job_id) into held, job_ids
-      from outbox_event as event
-     where event_id = any(event_ids)
-       and (select group_name is null and status in ('PENDING', 'RETRY') and job_type not in ('tailcar-event', 'tailcar-smoke')
-              from job
-             where job_id = event.job_id and redrive_generation = event.redrive_generation);
     if held is not null then
-        perform tailcar_park_jobs(job_ids);
+        perform tailcar_park_jobs(held);
     end if;
     return coalesce(held, '{}');
 end

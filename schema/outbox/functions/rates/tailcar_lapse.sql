@@ -1,11 +1,9 @@
--- Marks a job's admission under a rate as lapsed, and returns whether it has done so. A claim calls this if another transaction
+-- Marks a job's admission under a rate as lapsed, and returns whether it has done so. It is called if another transaction
 -- has locked the job, which can then neither start nor be parked. Other jobs no longer wait for its start, and it has to be
 -- admitted again later.
 CREATE OR REPLACE FUNCTION tailcar_lapse(id text)
  RETURNS boolean
  LANGUAGE plpgsql
- SECURITY DEFINER
- SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
     update tailcar_turn

@@ -46,7 +46,7 @@ begin
                            ) as turns
                    ) as turn
              cross join lateral (select next_attempt_at as since
-                                   from job
+                                   from outbox
                                   where job_id = turn.job_id and status <> 'CLAIMED'
                                   limit 1) as job
              where not has_lapsed

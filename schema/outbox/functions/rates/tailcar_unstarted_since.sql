@@ -15,7 +15,7 @@ begin
                        and not has_lapsed
                      order by place desc) as turn
              cross join lateral (select next_attempt_at as since
-                                   from job
+                                   from outbox
                                   where job_id = turn.job_id and status <> 'CLAIMED'
                                   limit 1) as job
              limit 1);

@@ -1,4 +1,4 @@
--- Returns whether a job of this type is known to have succeeded in the destination after `since`.
+-- Returns whether a job of this type, or of any if that is null, is known to have succeeded in the destination after `since`.
 --
 -- No index finds a type's jobs. So it searches only the jobs that finished last, and relies on the reconciler's counts for earlier
 -- ones. Those counts name no destination, and are taken to be about the type's own.
@@ -12,13 +12,13 @@ AS $function$
 begin
     return exists (select from tailcar_job_type
                      join tailcar_type_throughput using (job_type)
-                    where job_type = type_name collate "C" and destination = queue collate "C" and start > since and succeeded > 0)
+                    where job_type = coalesce(type_name, job_type) collate "C" and destination = queue collate "C"
+                      and start > since and succeeded > 0)
         or exists (select from (select destination, job_type
-                                  from job
-                                 -- In the words of the index job_finished.
-                                 where finished_at is not null and dead_reason is null and coalesce(dismissed_at, finished_at) > since
-                                 order by coalesce(dismissed_at, finished_at) desc
+                                  from job_success
+                                 where finished_at > since
+                                 order by finished_at desc
                                  limit 1000) as newest
-                    where destination = queue collate "C" and job_type = type_name collate "C");
+                    where destination = queue collate "C" and job_type = coalesce(type_name, job_type) collate "C");
 end
 $function$;

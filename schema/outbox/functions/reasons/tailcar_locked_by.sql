@@ -9,7 +9,7 @@ CREATE OR REPLACE FUNCTION tailcar_locked_by(id text)
 AS $function$
 declare
     -- A transaction that locks or changes a row leaves its id in xmax.
-    locker constant xid := (select xmax from job where job_id = id collate "C" and xmax <> 0 and xmax <> xmin);
+    locker constant xid := (select xmax from outbox where job_id = id collate "C" and xmax <> 0 and xmax <> xmin);
 begin
     return (select pid from pg_stat_activity where locker is not null and backend_xid = locker limit 1);
 end

@@ -18,7 +18,7 @@ declare
 begin
     delete from tailcar_backlog where measured_at < now() - interval '1 hour';
     loop
-        select destination into queue from job where finished_at is null and destination > queue order by destination limit 1;
+        select destination into queue from outbox where enqueued_at <= now() and destination > queue order by destination limit 1;
         exit when not found;
         -- A larger backlog takes longer to measure, so it is measured less often. The interval is at least 10 seconds,
         -- and is 50 seconds for a million jobs.
@@ -29,16 +29,16 @@ begin
                         limit 1);
 
         select count(*) into size
-          from (select from job where finished_at is null and destination = queue and enqueued_at <= now() limit most) as due;
+          from (select from outbox where destination = queue and enqueued_at <= now() limit most) as due;
         continue when size < least_size;
 
         with class as materialized (
             select * from tailcar_survey(queue, most)
         ), sample as materialized (
             select group_name
-              from (select group_name
-                      from job
-                     where finished_at is null and destination = queue and enqueued_at <= now()
+              from (select nullif(turn_group, tailcar_no_group()) as group_name
+                      from outbox
+                     where destination = queue and enqueued_at <= now()
                        and exists (select from tailcar_turn where destination = queue)
                      limit most) as due
              where random() * size < sample_size

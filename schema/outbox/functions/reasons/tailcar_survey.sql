@@ -30,7 +30,7 @@ declare
     is_ordered constant boolean := exists (select from tailcar_limit where destination = queue collate "C" and in_order);
 begin
     return query
-    select job_type, phase, ending, count(*),
+    select job_type collate "default", phase, ending, count(*),
            case when ending = 'no_handler' and tailcar_has_succeeded(queue, job_type, now() - interval '5 minutes') then 0
                 when ending in ('no_handler', 'bad_payload') then count(*) filter (where unrunnable_since < now() - interval '5 minutes')
                 else count(*) filter (where since < now() - interval '15 minutes')
@@ -43,13 +43,13 @@ begin
                         when lease_until is not null then 'lease_ended'
                         when next_at > now() and ending = 'snoozed' then 'snoozed'
                         when next_at > now() then 'backing_off'
-                        when ready_at is not null then 'parked'
+                        when is_parked then 'parked'
                         else 'ready'
                    end as phase,
                    case when lease_until > now() then to_timestamp(tailcar_claimed_ms(claimed_by) / 1000.0) end as started_at,
                    tailcar_due_since(
                        ending, deferred_count, enqueued_at, next_at, lease_until,
-                       case when group_name is not null and (ready_at is null or ending is not null)
+                       case when turn_group is not null and (not is_parked or ending is not null)
                             then (select admitted_at from tailcar_turn where job_id = due.job_id)
                        end,
                        case when deferred_count > 0 and ending <> 'snoozed'
@@ -60,12 +60,11 @@ begin
                           from tailcar_turn
                          where destination = queue collate "C" and state = 'waiting' and group_name = turn_group
                          limit 1) as holds_group
-              from (select job_id, job_type, group_name, attempt_count, blocked_count, deferred_count, claimed_by, lease_until,
-                           enqueued_at, ready_at, unrunnable_since, coalesce(ready_at, next_attempt_at) as next_at,
-                           tailcar_turn_group(group_name, death) as turn_group,
+              from (select job_id, job_type, turn_group, attempt_count, blocked_count, deferred_count, claimed_by, lease_until,
+                           enqueued_at, is_parked, unrunnable_since, next_attempt_at as next_at,
                            tailcar_last_ending(last_ending, last_error, blocked_count) as ending
-                      from job
-                     where finished_at is null and destination = queue collate "C" and enqueued_at <= now()
+                      from outbox
+                     where destination = queue collate "C" and enqueued_at <= now()
                      order by enqueued_at
                      limit most) as due
             -- The offset keeps the planner from evaluating a column again for each use.

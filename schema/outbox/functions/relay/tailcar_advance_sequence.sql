@@ -1,7 +1,7 @@
--- Raises the sequence behind outbox_event.sequence to the current time, in microseconds since 1970, if it is more than a second
+-- Raises the sequence tailcar_order_seq to the current time, in microseconds since 1970, if it is more than a second
 -- behind. It never lowers the sequence.
 --
--- Events with the same ordering key are sent to a FIFO queue in the order of that column. A restore or logical replication can
+-- Events with the same ordering key are sent to a FIFO queue in the order of its numbers. A restore or logical replication can
 -- leave the sequence below the numbers that are already stored, and new events would then overtake older ones. The clock advances
 -- faster than inserts draw numbers, so the current time is above the stored numbers, and no row has to be read to find the highest.
 CREATE OR REPLACE FUNCTION tailcar_advance_sequence()
@@ -15,13 +15,13 @@ declare
     -- concurrent inserts cannot draw a million numbers between the second check and setval.
     lowest constant bigint := clock - 1000000;
 begin
-    if (select last_value from outbox_event_sequence_seq) >= lowest then
+    if (select last_value from tailcar_order_seq) >= lowest then
         return;
     end if;
     begin
         -- Without the lock, the slower of two callers could set the sequence back.
         perform pg_advisory_xact_lock(hashtext('tailcar_advance_sequence'), 0);
-        perform setval('outbox_event_sequence_seq', clock) from outbox_event_sequence_seq where last_value < lowest;
+        perform setval('tailcar_order_seq', clock) from tailcar_order_seq where last_value < lowest;
         -- Rolling this block back releases the lock before the caller commits. It does not undo setval.
         raise sqlstate 'TC001';
     exception

@@ -1,5 +1,5 @@
--- Returns those of the given destinations that have an event to send or work for tailcar_admit, or null if none has. If `recent`
--- is given, an event counts only if it became due within that time.
+-- Returns those of the given destinations that have a message to send or work for tailcar_admit, or null if none has. If `recent`
+-- is given, a message counts only if it became due within that time.
 CREATE OR REPLACE FUNCTION tailcar_due_destinations(queues text[], recent interval)
  RETURNS text[]
  LANGUAGE plpgsql
@@ -28,10 +28,10 @@ begin
             or (select applied_until < 'infinity' from tailcar_limit where destination = queue collate "C")
             or (select paused_until > now() from lane where destination = queue collate "C") is not true
                and ((select true
-                       from outbox_event
-                      where destination = queue collate "C" and status = 'NEW'
-                        and next_attempt_at between coalesce(now() - recent, '-infinity') and now()
-                      order by next_attempt_at, sequence
+                       from tailcar_messages
+                      where destination = queue collate "C" and is_unsent and (held_until > now()) is not true
+                        and send_at between coalesce(now() - recent, '-infinity') and now()
+                      order by send_at, sequence
                       limit 1)
                     or (select true
                           from tailcar_group_look

@@ -39,9 +39,9 @@ begin
                               order by wake_at
                               limit 1))
            or is_open and (select true
-                             from outbox_event
-                            where destination = queue and status = 'NEW' and next_attempt_at <= horizon
-                            order by next_attempt_at, sequence
+                             from tailcar_messages
+                            where destination = queue and is_unsent and send_at <= horizon and (held_until > horizon) is not true
+                            order by send_at, sequence
                             limit 1)
            -- tailcar_next_look finds a group whose limit is due to be evaluated. While the destination's rate is used up, its
            -- waiting groups stay due, although none of their jobs can be admitted. So such a group counts as work only if the rate

@@ -24,11 +24,11 @@ begin
     -- including parked ones, and stops after the newest 50,000 to bound the cost.
     return not is_for_workers and exists (
         select
-          from (select lease_until, next_attempt_at
-                  from job
-                 where destination = queue and finished_at is null and enqueued_at <= now()
+          from (select lease_until, is_parked, next_attempt_at
+                  from outbox
+                 where destination = queue and enqueued_at <= now()
                  order by enqueued_at desc
                  limit 50000) as newest
-         where lease_until > now() or is_open and next_attempt_at <= horizon);
+         where lease_until > now() or is_open and not is_parked and next_attempt_at <= horizon);
 end
 $function$;

@@ -18,7 +18,7 @@ begin
          group by virtualtransaction
         having bool_or(locktype = 'transactionid')
            and bool_or(mode = 'RowExclusiveLock'
-                       and relation in ('job'::regclass, 'outbox_event'::regclass)
+                       and relation in ('outbox'::regclass, 'job_death'::regclass, 'integration_event'::regclass)
                        and database = (select oid from pg_database where datname = current_database())));
 end
 $function$;

@@ -9,7 +9,7 @@ CREATE OR REPLACE FUNCTION tailcar_number_event()
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    update outbox_event set sequence = default where event_id = new.event_id;
+    update integration_event set sequence = default where event_id = new.event_id;
     return null;
 end
 $function$;

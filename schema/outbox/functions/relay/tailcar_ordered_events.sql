@@ -1,7 +1,7 @@
 -- Returns the next events to send to a FIFO queue. For each ordering key after after_key, it returns up to ten NEW events in
 -- order, and stops at the first one that has to wait.
 CREATE OR REPLACE FUNCTION tailcar_ordered_events(queue text, after_key text, max_events bigint, max_bytes bigint)
- RETURNS SETOF outbox_event
+ RETURNS SETOF integration_event
  LANGUAGE plpgsql
  STABLE
  SET enable_seqscan TO 'off'
@@ -10,12 +10,12 @@ CREATE OR REPLACE FUNCTION tailcar_ordered_events(queue text, after_key text, ma
 AS $function$
 declare
     key   text collate "C" := after_key;
-    event outbox_event;
+    event integration_event;
 begin
     loop
         select coalesce(ordering_key, event_id)
           into key
-          from outbox_event
+          from integration_event
          where destination = queue and destination like '%.fifo' and status = 'NEW' and coalesce(ordering_key, event_id) > key
          order by coalesce(ordering_key, event_id)
          limit 1;
@@ -23,7 +23,7 @@ begin
 
         for event in
             select *
-              from outbox_event
+              from integration_event
              where destination = queue and destination like '%.fifo' and status = 'NEW' and coalesce(ordering_key, event_id) = key
              order by sequence
              limit 10
@@ -34,7 +34,7 @@ begin
                 -- events over time. If the key's newest event is due, this one is sent early, since a redrive must not
                 -- hold up the newer events with the same key.
                 exit when (select next_attempt_at > now()
-                             from outbox_event
+                             from integration_event
                             where destination = queue and destination like '%.fifo' and status = 'NEW'
                               and coalesce(ordering_key, event_id) = key
                             order by sequence desc

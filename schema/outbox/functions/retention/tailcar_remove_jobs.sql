@@ -1,8 +1,9 @@
 -- Deletes up to `most` jobs that succeeded, became STALE, or were dismissed or cancelled longer ago than `age`, the oldest first.
--- It skips a job that still has an unsent event. Returns how many jobs and events were deleted.
-CREATE OR REPLACE FUNCTION tailcar_remove_jobs(age interval, most bigint, OUT jobs bigint, OUT events bigint)
- RETURNS record
+-- It skips locked jobs, and returns how many it has deleted.
+CREATE OR REPLACE FUNCTION tailcar_remove_jobs(age interval, most bigint)
+ RETURNS bigint
  LANGUAGE plpgsql
+ SECURITY DEFINER
  SET plan_cache_mode TO 'force_generic_plan'
  SET enable_seqscan TO 'off'
  SET enable_bitmapscan TO 'off'
@@ -10,25 +11,29 @@ CREATE OR REPLACE FUNCTION tailcar_remove_jobs(age interval, most bigint, OUT jo
  SET jit TO 'off'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
+declare
+    removed bigint;
 begin
-    with expired as (
-        select job.ctid, own.count
-          from job
-         cross join lateral (
-               select count(*), bool_or(event.status = 'NEW') as is_unsent
-                 from outbox_event as event
-                where event_id = any(array(select tailcar_event_id(job.job_type, job.job_id,
-                                                                   generate_series(0, job.redrive_generation))))) as own
-         where coalesce(dismissed_at, finished_at) < now() - age
-           and finished_at is not null
-           and (dead_reason is null or dead_reason = 'STALE' or dismissed_at is not null)
-           and own.is_unsent is not true
-         order by coalesce(dismissed_at, finished_at)
-         limit most
-           for update of job skip locked
-    ), removed as (
-        delete from job where ctid = any(array(select ctid from expired)) returning true
-    )
-    select (select count(*) from removed), coalesce(sum(count), 0) into jobs, events from expired;
+    delete from job
+     where ctid = any(array(
+           select locked.ctid
+             from ((select job_id, finished_at as since, false as is_dead from job_success where finished_at < now() - age order by 2)
+                   union all
+                   (select job_id, coalesce(dismissed_at, finished_at), true
+                      from job_death
+                     where (dead_reason = 'STALE' or dismissed_at is not null) and coalesce(dismissed_at, finished_at) < now() - age
+                     order by 2)
+                   order by since) as old
+            cross join lateral (select ctid from job where job_id = old.job_id for update skip locked) as locked
+            -- Only a lock shows whether the job has been redriven since this statement began.
+             left join lateral (select true as is_old
+                                  from job_death
+                                 where is_dead and locked.ctid is not null and job_id = old.job_id
+                                   and (coalesce(dismissed_at, finished_at) = since) is true
+                                   for update skip locked) as dead on true
+            where is_old or not is_dead
+            limit most));
+    get diagnostics removed = row_count;
+    return removed;
 end
 $function$;

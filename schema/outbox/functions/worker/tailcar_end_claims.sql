@@ -2,13 +2,11 @@
 -- tailcar_end_attempt accepts, with the arguments that follow, or complete or confirm. The kind confirm changes nothing: it only
 -- asks whether the handler has completed the job in its own transaction.
 --
--- Each outcome is one that tailcar_give_back returns, or `done` if the job has succeeded, or `locked` if another
+-- Each outcome is one that tailcar_end_attempt returns, or `done` if the job has succeeded, or `locked` if another
 -- transaction has locked the job, which is then left unchanged.
 CREATE OR REPLACE FUNCTION tailcar_end_claims(
     job_ids text[],
     holders uuid[],
-    attempts integer[],
-    generations integer[],
     kinds text[],
     errors text[],
     waits interval[],
@@ -20,6 +18,7 @@ CREATE OR REPLACE FUNCTION tailcar_end_claims(
 )
  RETURNS TABLE(outcome text, due timestamp with time zone)
  LANGUAGE plpgsql
+ SECURITY DEFINER
  SET plan_cache_mode TO 'force_generic_plan'
  SET enable_seqscan TO 'off'
  SET lock_timeout TO '1s'
@@ -29,30 +28,26 @@ declare
     held record;
 begin
     for held in select *
-                  from unnest(job_ids, holders, attempts, generations, kinds, errors, waits, reasons, starts, declared_attempts,
-                              declared_bases, declared_caps)
-                    as asked (id, holder, attempt, generation, kind, error, wait, reason, has_started, max_attempts, base, cap)
+                  from unnest(job_ids, holders, kinds, errors, waits, reasons, starts, declared_attempts, declared_bases, declared_caps)
+                    as asked (id, holder, kind, error, wait, reason, has_started, max_attempts, base, cap)
     loop
         due := null;
-        perform from job
+        perform from outbox
           where job_id = held.id collate "C" and claimed_by = held.holder and held.kind <> 'confirm'
-            for no key update skip locked;
+            for update skip locked;
         if not found then
-            select case when status = 'SUCCEEDED' then 'done'
-                        when claimed_by = held.holder and held.kind <> 'confirm' then 'locked'
-                   end
-              into outcome
-              from job
-             where job_id = held.id collate "C" and attempt_count = held.attempt and redrive_generation = held.generation;
+            outcome := tailcar_standing(held.id, held.holder);
+            if outcome = 'held' then
+                outcome := case held.kind when 'confirm' then 'lost' else 'locked' end;
+            end if;
         elsif held.kind = 'complete' then
-            select 'done' into outcome
-              from unnest(tailcar_complete(array[held.id], array[held.holder], array[held.attempt], array[held.generation], null));
+            perform tailcar_complete_or_fail(held.id, held.holder, null);
+            outcome := 'done';
         else
             select * into outcome, due
               from tailcar_end_attempt(held.id, held.holder, held.kind, held.error, held.wait, held.reason, held.has_started,
                                        held.max_attempts, held.base, held.cap);
         end if;
-        outcome := coalesce(outcome, 'lost');
         return next;
     end loop;
 end

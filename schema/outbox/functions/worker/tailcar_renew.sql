@@ -7,14 +7,14 @@ CREATE OR REPLACE FUNCTION tailcar_renew(job_ids text[], holders uuid[], lease i
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 begin
-    update job
+    update outbox
        set lease_until = now() + lease
      -- A locked job is skipped, since its own handler may be completing it. Nobody can take the job over while it is locked.
      where ctid = any(array(
            select ctid
-             from job
+             from outbox
             where job_id = any(job_ids) and claimed_by = any(holders) and lease_until < now() + if_less_than
               for no key update skip locked));
-    return array(select claimed_by from job where job_id = any(job_ids) and claimed_by = any(holders));
+    return array(select claimed_by from outbox where job_id = any(job_ids) and claimed_by = any(holders));
 end
 $function$;

@@ -114,7 +114,7 @@ async fn has_backlog(db: &PgPool) -> Result<bool, sqlx::Error> {
     sqlx::query_scalar!(
         r#"
         -- local::missed_news::has_backlog
-        select exists (select from tailcar_outbox.job where destination = $1 and finished_at is null order by enqueued_at offset $2) as "exists!"
+        select exists (select from tailcar_outbox.outbox where destination = $1 and enqueued_at > '-infinity' order by enqueued_at offset $2) as "exists!"
         "#,
         NEWS.destination,
         BACKLOG_MAX,

@@ -158,17 +158,18 @@ impl Finality {
                 select job.*
                   from unnest($1::text[]) as lane (destination)
                  cross join lateral (
-                           (select dataset, window_start, payload
-                              from tailcar_outbox.job
-                             where destination = lane.destination and finished_at is null
+                           (select job_id
+                              from tailcar_outbox.outbox
+                             where destination = lane.destination and enqueued_at > '-infinity'
                              order by enqueued_at
                              limit $2)
                            union all
-                           (select dataset, window_start, payload
-                              from tailcar_outbox.job
+                           (select job_id
+                              from tailcar_outbox.job_death
                              where destination = lane.destination and dead_reason <> 'STALE' and dismissed_at is null
                              order by finished_at
-                             limit $2)) as job
+                             limit $2)) as listed
+             cross join lateral (select dataset, window_start, payload from tailcar_outbox.job where job_id = listed.job_id limit 1) as job
             ),
             -- An instrument that was added later does not make the past of the others incomplete.
             unheard as (

@@ -52,10 +52,10 @@ pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
         r#"
         -- pipeline::causes
         with recursive place (destination) as (
-            (select destination from tailcar_outbox.job where dead_reason <> 'STALE' and dismissed_at is null order by 1 limit 1)
+            (select destination from tailcar_outbox.job_death where dead_reason <> 'STALE' and dismissed_at is null order by 1 limit 1)
             union all
             select (select destination
-                      from tailcar_outbox.job
+                      from tailcar_outbox.job_death
                      where dead_reason <> 'STALE' and dismissed_at is null and destination > place.destination
                      order by 1
                      limit 1)
@@ -67,12 +67,15 @@ pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
                (array_agg(last_error order by finished_at desc))[1] as error,
                (array_agg(job_id order by finished_at desc))[:100] as "job_ids!",
                case when min(job_type) = max(job_type) then min(job_type) end as job_type,
-               array_agg(distinct job_type) filter (where starts_with(job_key, 'cron:')) as periodic_types,
+               array_agg(distinct job_type) filter (where job_type in (select job_type from tailcar_outbox.tailcar_job_type where schedules <> '{}')
+                                                           and (select starts_with(job_key, 'cron:')
+                                                                  from tailcar_outbox.job
+                                                                 where job_id = newest.job_id)) as periodic_types,
                sum(count(*)) over (partition by destination) >= $1::bigint as "is_capped!"
           from place
-         cross join lateral (select job_id, job_type, job_key, dead_reason, finished_at, last_error,
+         cross join lateral (select job_id, job_type, dead_reason, finished_at, last_error,
                                     tailcar_outbox.tailcar_cause(destination, dead_reason, last_error) as cause
-                               from tailcar_outbox.job
+                               from tailcar_outbox.job_death
                               where dead_reason <> 'STALE'
                                 and dismissed_at is null
                                 and destination = place.destination

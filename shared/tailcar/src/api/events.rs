@@ -80,8 +80,8 @@ impl Event {
                    case when status <> 'PUBLISHED' then last_error end as error,
                    case when $2::integer is null then attributes end as attributes,
                    coalesce(substr(body, 1, $2), body) as "body!"
-              from tailcar_outbox.outbox_event
-             where event_id = any($1) and event_type = 'tailcar-event'
+              from tailcar_outbox.integration_event
+             where event_id = any($1)
              order by array_position($1, event_id)
             "#,
             ids as &[&str],
@@ -150,9 +150,9 @@ impl EventList {
               from (select *, place = $4 or bytes_so_far >= $5::bigint as is_last
                       from (select event_id, sequence, destination, body, attributes, external_id, ordering_key, created_at, bytes,
                                    row_number() over newest as place, sum(bytes) over newest as bytes_so_far
-                              from tailcar_outbox.outbox_event,
+                              from tailcar_outbox.integration_event,
                                    lateral (select octet_length(body) + coalesce(pg_column_size(attributes), 0)) as size (bytes)
-                             where event_type = 'tailcar-event' and sequence < $3
+                             where sequence < $3
                             window newest as (order by sequence desc rows unbounded preceding)
                              order by sequence desc
                              limit (select $4::bigint)) as scanned

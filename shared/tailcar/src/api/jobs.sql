@@ -7,10 +7,10 @@
 -- The last row that may be read is returned even if it does not match, to show that the scan was cut short.
 -- With $13, the rows of the same time as that one are read too, so that a search advances however many there are.
 -- `(select $8)` hides that limit from the planner, which would sort a table rather than read so much of an index.
-select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(group_name, '') as "group",
-       destination as "destination!", state as "state!",
+select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, group_name as "group",
+       job.destination as "destination!", state as "state!",
        attempt_count as "attempts!", max_attempts as "max_attempts!",
-       coalesce(finished_at, case state when 'retrying' then coalesce(ready_at, next_attempt_at) end, enqueued_at) as "at!",
+       coalesce(finished_at, case state when 'retrying' then next_attempt_at end, enqueued_at) as "at!",
        case when state <> 'succeeded' then left(last_error, 500) end as error,
        (select concat(case when at > 25 then '…' end, substr(payload_text, at - 24, length(spelling) + 48),
                       case when at + length(spelling) + 24 <= length(payload_text) then '…' end)
@@ -22,68 +22,82 @@ select job_id as "job_id!", job_type as "job_type!", job_key as key, nullif(grou
        state = 'retrying'
            and tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count) is not distinct from 'snoozed'
            as "snoozed!",
-       case when $1 = 'retirable' then coalesce(dismissed_at, finished_at) when $1 in ('dead', 'settled') then finished_at end as indexed_at,
-       dead_reason, dismissed_at is not null as "dismissed!", matches as "matches!", is_last as "is_last!"
+       indexed_at, dead_reason, dismissed_at is not null as "dismissed!", matches as "matches!", is_last as "is_last!"
   from unnest($2::text[]) as list (place)
  cross join lateral (
-    select *
-      from (select *, row_number() over (rows unbounded preceding) = $8::bigint as is_last,
-                   tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) as state
-              from ((select * from tailcar_outbox.job
-                      where $1 = 'scheduled' and finished_at is null and destination = place and enqueued_at > now()
+    select id, state, indexed_at, is_last, payload_text, matches
+      from (select *, row_number() over (rows unbounded preceding) = $8::bigint as is_last
+              from ((select job_id, destination, job_type, tailcar_outbox.tailcar_state(status, enqueued_at, null, null), last_error,
+                            null::timestamptz
+                       from tailcar_outbox.outbox
+                      where $1 in ('scheduled', 'due') and destination = place
+                        and enqueued_at > case $1 when 'scheduled' then now() else '-infinity' end
+                        and enqueued_at <= case $1 when 'scheduled' then 'infinity' else now() end
                       order by enqueued_at limit (select $8::bigint))
                     union all
-                    (select * from tailcar_outbox.job
-                      where $1 = 'due' and finished_at is null and destination = place and enqueued_at <= now()
-                      order by enqueued_at limit (select $8::bigint))
-                    union all
-                    (select job.*
-                       from (select job_id from tailcar_outbox.tailcar_turn as turn
-                              where $1 = 'parked' and (destination, state, group_name) = (list.place, 'waiting', $12::text)
-                              order by turn.place limit (select $8::bigint)) as parked
-                      -- "offset 0" makes the planner look up each job.
-                      cross join lateral (select * from tailcar_outbox.job where job_id = parked.job_id offset 0) as job)
-                    union all
-                    (select * from tailcar_outbox.job
+                    (select job_id, destination, job_type, 'dead', last_error, finished_at
+                       from tailcar_outbox.job_death
                       where $1 = 'dead' and dead_reason <> 'STALE' and dismissed_at is null and destination = place
                         and finished_at < coalesce($13::timestamptz, 'infinity')
                       order by finished_at desc fetch first (select $8::bigint) rows with ties)
                     union all
-                    (select * from tailcar_outbox.job
-                      where $1 = 'settled' and (dead_reason = 'STALE' or dismissed_at is not null)
-                        and finished_at < coalesce($13, 'infinity')
-                      order by finished_at desc fetch first (select $8::bigint) rows with ties)
+                    (select *
+                       from ((select job_id, destination, job_type, 'succeeded', last_error, finished_at as since
+                                from tailcar_outbox.job_success
+                               where $1 = 'retirable' and finished_at < coalesce($13, 'infinity')
+                               order by finished_at desc fetch first (select $8::bigint) rows with ties)
+                             union all
+                             (select job_id, destination, job_type, tailcar_outbox.tailcar_state('DEAD', null, dead_reason, dismissed_at),
+                                     last_error, coalesce(dismissed_at, finished_at)
+                                from tailcar_outbox.job_death
+                               where $1 in ('settled', 'retirable') and (dead_reason = 'STALE' or dismissed_at is not null)
+                                 and coalesce(dismissed_at, finished_at) < coalesce($13, 'infinity')
+                               order by 6 desc fetch first (select $8::bigint) rows with ties)) as retirable
+                      order by since desc fetch first (select $8::bigint) rows with ties)
                     union all
-                    (select * from tailcar_outbox.job
-                      where $1 = 'retirable' and finished_at is not null
-                        and (dead_reason is null or dead_reason = 'STALE' or dismissed_at is not null)
-                        and coalesce(dismissed_at, finished_at) < coalesce($13, 'infinity')
-                      order by coalesce(dismissed_at, finished_at) desc fetch first (select $8::bigint) rows with ties)
-                    union all
-                    (select * from tailcar_outbox.job
-                      where $1 = 'key' and job_key between $3 and $4
-                      order by job_key limit (select $8::bigint))
-                    union all
-                    (select * from tailcar_outbox.job
-                      where $1 in ('id', 'range') and job_id between $3 and $4
-                      order by job_id limit (select $8::bigint))
-                    union all
-                    select * from tailcar_outbox.job where $1 = 'ids' and job_id = any($5)) as job
-             limit (select case when $13 is null then $8 end)) as scanned,
-           -- A larger payload is compressed or in another table, and reading thousands would take seconds. A range is cut to fit.
-           -- A received message that fits into no payload is in the quarantine, where an erasure has to find it too.
-           lateral (select case when $1 = 'range'
-                                then concat(payload, (select concat(body, attributes)
-                                                        from tailcar_outbox.quarantined_message
-                                                       where message_id = scanned.job_id and scanned.status <> 'SUCCEEDED'))
-                                when $11::text[] <> '{}' and pg_column_size(payload) <= 2048
-                                     and pg_column_compression(payload) is null and payload_bytes is null
-                                then payload::text end as payload_text) as small,
-           lateral (select state = coalesce($6, state) and destination = coalesce($7, destination)
-                           and job_type = coalesce($10, job_type) and group_name is not distinct from coalesce($12, group_name)
-                           and ($11::text[] = '{}'
-                                or lower(concat_ws(e'\n', job_key collate "default", group_name, last_error, payload_text))
-                                   like any (array(select '%' || regexp_replace(lower(spelling), '[\\%_]', '\\\&', 'g') || '%'
-                                                     from unnest($11) as spelling))) as matches) as filtered
+                    select named.*
+                      from ((select job_id from tailcar_outbox.tailcar_turn as turn
+                              where $1 = 'parked' and (destination, state, group_name) = (list.place, 'waiting', $12::text)
+                              order by turn.place limit (select $8::bigint))
+                            union all
+                            (select job_id from tailcar_outbox.job where $1 = 'key' and job_key between $3 and $4
+                              order by job_key limit (select $8::bigint))
+                            union all
+                            (select job_id from tailcar_outbox.job where $1 in ('id', 'range') and job_id between $3 and $4
+                              order by job_id limit (select $8::bigint))
+                            union all
+                            select distinct unnest($5::text[]) collate "C" where $1 = 'ids') as asked
+                     -- "offset 0" makes the planner look up each job.
+                     cross join lateral (select job_id, destination, job_type,
+                                                tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at), last_error,
+                                                null::timestamptz
+                                           from tailcar_outbox.tailcar_job_detail
+                                          where job_id = asked.job_id
+                                         offset 0) as named
+                   ) as listed (id, destination, job_type, state, error, indexed_at)
+             limit (select case when $13 is null then $8 end)) as scanned
+     cross join lateral (select state = coalesce($6, state) and destination = coalesce($7, destination)
+                                and job_type = coalesce($10, job_type)) as narrowed (is_kept)
+      -- Only a search needs the request of each job. A larger payload is compressed or in another table, and reading thousands
+      -- would take seconds. A range is cut to fit. A received message that fits into no payload is in the quarantine, where an
+      -- erasure has to find it too.
+      left join lateral (select job_key, group_name,
+                                case when $1 = 'range'
+                                     then concat(payload, (select concat(body, attributes)
+                                                             from tailcar_outbox.quarantined_message
+                                                            where message_id = id and state <> 'succeeded'))
+                                     when $11::text[] <> '{}' and pg_column_size(payload) <= 2048
+                                          and pg_column_compression(payload) is null and payload_bytes is null
+                                     then payload::text
+                                end as payload_text
+                           from tailcar_outbox.job
+                          where job_id = id and is_kept and ($11::text[] <> '{}' or $12 is not null)
+                         offset 0) as request on true
+     cross join lateral (select is_kept and group_name is not distinct from coalesce($12, group_name)
+                                and ($11::text[] = '{}'
+                                     or lower(concat_ws(e'\n', job_key collate "default", group_name, error, payload_text))
+                                        like any (array(select '%' || regexp_replace(lower(spelling), '[\\%_]', '\\\&', 'g') || '%'
+                                                          from unnest($11) as spelling)))) as filtered (matches)
      where matches or is_last
      limit $9) as found
+ cross join lateral (select * from tailcar_outbox.tailcar_job_detail where job_id = found.id offset 0) as job

@@ -16,7 +16,8 @@ select locked.relname::text as "table!", wanted.virtualtransaction as "transacti
    and (wanted.mode = 'AccessExclusiveLock' or $1 and wanted.mode in ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock'))
    and wanted.pid is distinct from pg_backend_pid()
    and locked.relnamespace = 'tailcar_outbox'::regnamespace
-   and (locked.relname in ('job', 'job_failure', 'outbox_event', 'lane', 'operator_action', 'quarantined_message')
+   and (locked.relname in ('job', 'outbox', 'job_success', 'job_death', 'job_failure', 'integration_event', 'lane',
+                           'operator_action', 'quarantined_message')
         or starts_with(locked.relname, 'tailcar_'))
    -- Autovacuum, which has no user, gives its lock up as soon as somebody waits for it.
    and (wanted.pid is null or (select usesysid from pg_stat_get_activity(wanted.pid)) is not null)

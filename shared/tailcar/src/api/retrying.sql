@@ -12,22 +12,22 @@ select tailcar_outbox.tailcar_cause(name, null, error) as "cause!", name as "des
                as is_snoozed,
            count(*) as jobs, min(due) as due
       from ((select status, job_type, last_ending, last_error, blocked_count, next_attempt_at as due
-               from (select * from tailcar_outbox.job
-                      where finished_at is null and destination = name and enqueued_at <= now()
+               from (select * from tailcar_outbox.outbox
+                      where destination = name and enqueued_at <= now()
                       order by enqueued_at
                       limit (select 10 * $2::bigint)) as oldest
-              where group_name is null
+              where turn_group is null
               limit (select $2::bigint))
             union all
             select status, job_type, last_ending, last_error, blocked_count,
-                   case when wanted <> 'waiting' then coalesce(ready_at, next_attempt_at) end
+                   case when wanted <> 'waiting' then next_attempt_at end
               from unnest(array['admitted', 'retrying', 'pausing', 'waiting']) as wanted
              cross join lateral (select job_id, admitted_at
                                    from tailcar_outbox.tailcar_turn
                                   where destination = name and state = wanted
                                   order by group_name, place
                                   limit (select $2::bigint)) as turn
-             cross join lateral (select * from tailcar_outbox.job where job_id = turn.job_id limit 1) as job
+             cross join lateral (select * from tailcar_outbox.outbox where job_id = turn.job_id limit 1) as job
              where wanted <> 'waiting' or turn.admitted_at is not null) as examined
      where status = 'RETRY'
      group by 1, 2, 3) as alike

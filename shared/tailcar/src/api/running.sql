@@ -11,8 +11,8 @@ with counted as (
       from counted
      cross join lateral (select job_id
                            from (select job_id, status
-                                   from tailcar_outbox.job
-                                  where finished_at is null and destination = name and enqueued_at <= now()
+                                   from tailcar_outbox.outbox
+                                  where destination = name and enqueued_at <= now()
                                   order by enqueued_at
                                   limit (select 10 * $4::bigint)) as due
                           where status = 'CLAIMED'
@@ -32,7 +32,7 @@ select wanted.job_id as "job_id!", job_type as "job_type!", destination as "dest
        to_timestamp(tailcar_outbox.tailcar_claimed_ms(claimed_by) / 1000.0) as started_at
   from wanted
  cross join lateral (select job_type, destination, status, claimed_by, lease_until
-                       from tailcar_outbox.job
+                       from tailcar_outbox.outbox
                       where job_id = wanted.job_id
                       limit 1) as job
  where status = 'CLAIMED'

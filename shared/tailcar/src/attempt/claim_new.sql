@@ -1,13 +1,9 @@
 -- claim::claim_new
 --
 -- $1 destination, $2 job ids, $3 lease. Returns the columns of claim.sql for the jobs that it has won.
-select job_id as "job_id!",
-       'won' as "answer!",
-       null::bigint as wait_ms,
-       claimed_by, attempt_count, blocked_count, deferred_count, redrive_generation, workflow_generation,
-       job_type, payload::text, artifact_key, artifact_offset, artifact_length, dataset, window_start, window_generation,
-       max_attempts, enqueued_at,
-       (date_part('epoch', now() - enqueued_at) * 1000)::bigint as age_ms,
-       lease_until, trace_header, nullif(group_name, '') as group_name, job_key, dead_reason, last_error,
-       null::text as last_ending, null::text as death
+select answer as "answer!", ceil(extract(epoch from wait) * 1000)::bigint as wait_ms, job_id, job_type, redrive_generation,
+       workflow_generation, send_round, send_at, sequence, claimed_by, lease_until, attempt_count, max_attempts, blocked_count,
+       deferred_count, enqueued_at, (date_part('epoch', now() - enqueued_at) * 1000)::bigint as age_ms, last_ending, last_error,
+       dead_reason, payload::text, unset_fields::text, job_key, group_name, trace_header, artifact_key, artifact_offset,
+       artifact_length, dataset, window_start, window_generation, death::text
   from tailcar_outbox.tailcar_claim_new($1, $2, $3)

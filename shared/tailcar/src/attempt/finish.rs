@@ -1,9 +1,10 @@
 //! The statements that complete jobs.
 //!
-//! Each statement compares the job's id, `claimed_by`, the status, the attempt and the redrive generation, which are called the
-//! *guards*. So a claim that has lost its job, to a takeover or to a redrive, can no longer change the row. A claim whose lease
-//! has ended is still good as long as nobody has taken the job over, because nobody else can have done the work.
+//! Each statement compares the claim's token, `claimed_by`. So a claim that has lost its job, to a takeover or to a cancellation, can
+//! no longer change the row. A claim whose lease has ended is still good as long as nobody has taken the job over, because nobody
+//! else can have done the work.
 
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use sqlx::types::Uuid;
@@ -20,61 +21,53 @@ use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool;
 use crate::database::retries::Retries;
 use crate::fault::FaultPoint;
-use crate::job::words::words;
 use crate::process::telemetry::Chain;
 
 /// The lower and the upper bound of the timeout for a statement that completes jobs. In Lambda, handlers are stopped a second
 /// before the invocation ends, and the lower bound fits into that second.
 const COMPLETION_TIME: (Duration, Duration) = (Duration::from_millis(600), Duration::from_secs(5));
 
-words! {
-    /// The result for one job of a statement that completes several.
-    Completion {
-        /// The job has succeeded in this attempt.
-        Done = "done",
-        /// The job was not completed, because another transaction has locked its row, perhaps to cancel it. The claim is still
-        /// valid.
-        Locked = "locked",
-        /// The job was cancelled or taken over.
-        Lost = "lost",
-    }
+/// The result for one job of a statement that completes several.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Completion {
+    /// The job has succeeded in this attempt.
+    Done,
+    /// The job was not completed, because another transaction has locked its row, perhaps to cancel it. The claim is still valid.
+    Locked,
+    /// The job was cancelled or taken over.
+    Lost,
 }
 
 impl Completion {
-    pub(crate) fn parse_all(words: &[String]) -> Result<Vec<Self>, Error> {
-        let unknown = |word| {
-            sqlx::Error::Decode(format!("unexpected result when completing a job: {word}").into()).into()
+    /// Returns the result for each of `claims`. `left` has the tokens of those that have not completed their job, each with the
+    /// answer of `tailcar_standing`.
+    pub(crate) fn of_all(claims: &[&Claim], left: &HashMap<Uuid, String>) -> Vec<Self> {
+        let completion = |claim: &&Claim| match left.get(&claim.claimed_by()).map(String::as_str) {
+            None => Self::Done,
+            Some("held") => Self::Locked,
+            Some(_) => Self::Lost,
         };
-        words.iter().map(|word| Self::parse(word).ok_or_else(|| unknown(word))).collect()
+        claims.iter().map(completion).collect()
     }
 }
 
-/// The values that identify several claims, as parallel arrays for SQL. A statement changes a job's row only if the row still has
-/// all four values of its claim.
+/// The values that identify several claims, as parallel arrays for SQL.
 pub(crate) struct Guards<'a> {
     pub job_ids: Vec<&'a str>,
     pub claimed_by: Vec<Uuid>,
-    pub attempt_counts: Vec<i32>,
-    pub redrive_generations: Vec<i32>,
 }
 
 impl<'a> Guards<'a> {
     pub fn of(claims: &[&'a Claim]) -> Self {
-        Self {
-            job_ids: claims.iter().map(|claim| claim.job_id().as_str()).collect(),
-            claimed_by: claims.iter().map(|claim| claim.claimed_by()).collect(),
-            attempt_counts: claims.iter().map(|claim| claim.attempt_count()).collect(),
-            redrive_generations: claims.iter().map(|claim| claim.redrive_generation()).collect(),
-        }
+        let (job_ids, claimed_by) =
+            claims.iter().map(|claim| (claim.job_id().as_str(), claim.claimed_by())).unzip();
+        Self { job_ids, claimed_by }
     }
 }
 
 /// Marks the jobs of `claims` SUCCEEDED, in the transaction in which their handlers have written their rows. Returns the
 /// `claimed_by` tokens of the claims that still held their job. If a token is missing and that job has written rows, the caller
 /// must roll back.
-///
-/// A destination pauses when a handler reports that a service is busy, each time for longer. A success resets that backoff, since
-/// a service that refuses some calls may still take others.
 ///
 /// The statement fails within 50 ms if another transaction has locked one of the jobs to cancel it, so that the two transactions
 /// cannot deadlock.
@@ -84,12 +77,10 @@ pub async fn complete(tx: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<
     let done = sqlx::query_scalar!(
         r#"
         -- finish::complete
-        select tailcar_outbox.tailcar_complete_unless_locked($1, $2, $3, $4, $5) as "claimed_by!"
+        select tailcar_outbox.tailcar_complete($1, $2, $3) as "claimed_by!"
         "#,
         &guards.job_ids as &[&str],
         &guards.claimed_by,
-        &guards.attempt_counts,
-        &guards.redrive_generations,
         &runs_ms as &[Option<i64>],
     )
     .fetch_one(tx)
@@ -99,43 +90,32 @@ pub async fn complete(tx: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<
 }
 
 /// Completes jobs that write no rows, and returns an outcome for each. A locked job is skipped, so that it delays no other.
-pub async fn complete_unlocked(
-    db: impl PgExecutor<'_>,
-    destination: &str,
-    claims: &[&Claim],
-) -> Result<Vec<Completion>, Error> {
+pub async fn complete_unlocked(db: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<Completion>, Error> {
     let guards = Guards::of(claims);
-    let answers = sqlx::query_scalar!(
+    let left = sqlx::query!(
         r#"
         -- finish::complete_unlocked
-        select tailcar_outbox.tailcar_complete_unlocked($1, $2, $3, $4, $5) as "answers!"
+        select token as "token!", standing as "standing!" from tailcar_outbox.tailcar_complete_unlocked($1, $2)
         "#,
-        destination,
         &guards.job_ids as &[&str],
         &guards.claimed_by,
-        &guards.attempt_counts,
-        &guards.redrive_generations,
     );
-    Completion::parse_all(&answers.fetch_one(db).fault_point("finish::complete_unlocked").await?)
+    let left = left.fetch_all(db).fault_point("finish::complete_unlocked").await?;
+    Ok(Completion::of_all(claims, &left.into_iter().map(|row| (row.token, row.standing)).collect()))
 }
 
-/// Returns the `claimed_by` of those `claims` that have completed their job. If another claim has taken a job over and
-/// completed it, the job has a higher attempt count, and so does not match.
+/// Returns the `claimed_by` of those `claims` that have completed their job.
 pub(crate) async fn confirm(db: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<Uuid>, Error> {
     let guards = Guards::of(claims);
     let done = sqlx::query_scalar!(
         r#"
         -- finish::confirm
         select holder as "claimed_by!"
-          from unnest($1::text[], $2::uuid[], $3::integer[], $4::integer[]) as claim (id, holder, attempt, generation)
-         where (select (status, attempt_count, redrive_generation) = ('SUCCEEDED', attempt, generation)
-                  from tailcar_outbox.job
-                 where job_id = id)
+          from unnest($1::text[], $2::uuid[]) as claim (id, holder)
+         where tailcar_outbox.tailcar_standing(id, holder) = 'done'
         "#,
         &guards.job_ids as &[&str],
         &guards.claimed_by,
-        &guards.attempt_counts,
-        &guards.redrive_generations,
     )
     .fetch_all(db)
     .fault_point("finish::confirm")

@@ -5,7 +5,7 @@
 //! again. So two claims of a job can have the same attempt number, but they never have the same `claimed_by`.
 //!
 //! A job waits in the outbox, and not in the queue, if its wait is over a minute, if it is in a group, or if its destination is
-//! paused or has a rate. The same statement then makes the job's event NEW again, and the message can be deleted.
+//! paused or has a rate. The same statement then asks for a new message, and the message can be deleted.
 
 use std::time::Duration;
 
@@ -15,14 +15,13 @@ use tokio::time::timeout;
 use super::claim::Claim;
 use super::deadline::Deadline;
 use super::end::{Arguments, Outcome};
-use super::report::{Kind, Report};
+use super::report::Report;
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool;
 use crate::database::retries::Retries;
 use crate::database::watchdog::ANSWER_TIME;
 use crate::fault::FaultPoint;
-use crate::job::DeadReason;
 
 /// The time at the end of an invocation that is reserved for telling the queue what to do with the message.
 const RESERVE: Duration = Duration::from_millis(400);
@@ -50,7 +49,7 @@ pub enum ClaimEnd {
 }
 
 impl ClaimEnd {
-    /// Converts an outcome to the result type of this module's public functions. Those never complete a job, and return an error
+    /// Converts an outcome to the result type of [`fail`]. That never completes a job, and returns an error
     /// if the database does not respond, so `Done` and `Unknown` do not occur.
     fn of(outcome: Outcome) -> Self {
         match outcome {
@@ -60,71 +59,6 @@ impl ClaimEnd {
             Outcome::Done | Outcome::Lost | Outcome::Unknown => Self::Lost,
         }
     }
-}
-
-/// Ends the claim of a job that ran out of time, or met a lock or a lost connection. The job runs again after `delay`.
-///
-/// This costs no attempt, except every 20th time in a row, when it does the same as [`retry`].
-pub async fn release(
-    db: impl PgExecutor<'_>,
-    claim: &Claim,
-    delay: Duration,
-    why: &str,
-) -> Result<ClaimEnd, Error> {
-    fail(db, claim, Report::new(Kind::Blocked, why).wait(delay)).await
-}
-
-/// Ends the claim of a job whose handler has snoozed it, or has reported a busy service. The job runs again after `delay`. This
-/// costs no attempt, so only the job's `max_age` limits how often it can happen.
-pub async fn defer(
-    db: impl PgExecutor<'_>,
-    claim: &Claim,
-    delay: Duration,
-    why: &str,
-) -> Result<ClaimEnd, Error> {
-    fail(db, claim, Report::new(Kind::Later, why).wait(delay)).await
-}
-
-/// Snoozes the job like [`defer`], and also keeps the other jobs of its group from starting until this job is due again.
-pub async fn pause_group(
-    db: impl PgExecutor<'_>,
-    claim: &Claim,
-    delay: Duration,
-    why: &str,
-) -> Result<ClaimEnd, Error> {
-    fail(db, claim, Report::new(Kind::GroupBusy, why).wait(delay)).await
-}
-
-/// Ends the claim of a job whose handler was not started, for example because its destination was paused. The job runs again
-/// after `delay`, and loses no attempt.
-pub async fn skip(
-    db: impl PgExecutor<'_>,
-    claim: &Claim,
-    delay: Duration,
-    why: &str,
-) -> Result<ClaimEnd, Error> {
-    fail(db, claim, Report::new(Kind::NotStarted, why).wait(delay)).await
-}
-
-/// Ends the claim of a job whose handler has failed. The job runs again after `delay`, or becomes DEAD with the reason
-/// `ATTEMPTS_EXHAUSTED` if that was its last allowed attempt.
-pub async fn retry(
-    db: impl PgExecutor<'_>,
-    claim: &Claim,
-    delay: Duration,
-    last_error: &str,
-) -> Result<ClaimEnd, Error> {
-    fail(db, claim, Report::new(Kind::Transient, last_error).wait(delay)).await
-}
-
-/// Ends the claim and makes the job DEAD with `reason`. The job does not run again unless an operator redrives it.
-pub async fn bury(
-    db: impl PgExecutor<'_>,
-    claim: &Claim,
-    reason: &DeadReason,
-    last_error: &str,
-) -> Result<ClaimEnd, Error> {
-    fail(db, claim, Report::new(Kind::Permanent, last_error).reason(reason.as_str())).await
 }
 
 /// Ends the claim of a job whose handler has started, and has ended as `report` says.
@@ -156,7 +90,7 @@ pub(super) async fn record_with_retries(
 }
 
 async fn record(db: impl PgExecutor<'_>, claim: &Claim, arguments: &Arguments) -> Result<Outcome, Error> {
-    // A trigger stores the host's name. That is given within an argument, since only that is sure to be evaluated before the call.
+    // A failure is stored with the host's name. That is given within an argument, since only that is sure to be evaluated before the call.
     let ended = sqlx::query!(
         r#"
         -- give_back::give_back

@@ -307,11 +307,9 @@ impl<'a, 'd> Transaction<'a, 'd> {
         const CLAIM_LOST: &str = "TC001";
         let claim = &self.jobs[0].attempt.claim;
         let ending = format!(
-            "-- transaction::chain\nselect tailcar_outbox.tailcar_complete_or_fail('{}', '{}', {}, {}, {}), {NEXT_START}; commit",
+            "-- transaction::chain\nselect tailcar_outbox.tailcar_complete_or_fail('{}', '{}', {}), {NEXT_START}; commit",
             claim.job_id(),
             claim.claimed_by(),
-            claim.attempt_count(),
-            claim.redrive_generation(),
             claim.run_time().as_millis().unwrap_or(0),
         );
         let message = open.chain(&ending, &self.beginning_with(""));

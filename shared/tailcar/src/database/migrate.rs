@@ -58,8 +58,17 @@ pub struct Migrated {
 ///   next call tries again.
 /// - [`Error::Database`] if no connection can be opened.
 pub async fn install(db: &PgPool) -> Result<Migrated, Error> {
+    run(db, Script::new()).await
+}
+
+/// Like [`install`], but also upgrades an outbox that is so large that writers have to wait noticeably. Only a person asks for that.
+pub async fn install_however_long(db: &PgPool) -> Result<Migrated, Error> {
+    run(db, Script::new().however_long()).await
+}
+
+async fn run(db: &PgPool, script: Script) -> Result<Migrated, Error> {
     let mut session = Session::open(connect(db).await?.detach()).await?;
-    let mut migrated = Box::pin(bring_up_to_date(&mut session, db)).await.map_err(explain_encoding);
+    let mut migrated = Box::pin(bring_up_to_date(&mut session, db, script)).await.map_err(explain_encoding);
     if let Err(MigrateError::Execute(error) | MigrateError::ExecuteMigration(error, _)) = &mut migrated
         && is_locked(error)
         && let Some(with_holders) = session.name_lock_holders().await
@@ -111,7 +120,11 @@ impl Pending {
     }
 }
 
-async fn bring_up_to_date(session: &mut Session, db: &PgPool) -> Result<Migrated, MigrateError> {
+async fn bring_up_to_date(
+    session: &mut Session,
+    db: &PgPool,
+    mut script: Script,
+) -> Result<Migrated, MigrateError> {
     let mut pending = Pending::read(session).await.map_err(explain_denial)?;
     let mut builder = None;
     if let Some(&build) = pending.builds.first() {
@@ -123,7 +136,6 @@ async fn bring_up_to_date(session: &mut Session, db: &PgPool) -> Result<Migrated
         pending = Pending::read(session).await?;
     }
     let mut applied: Vec<String> = pending.steps.iter().copied().map(name).collect();
-    let mut script = Script::new();
     if pending.revision {
         script = script.upgrade(&pending.steps);
         applied.push(revision_name(REVISION.number));

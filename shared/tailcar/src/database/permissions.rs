@@ -47,7 +47,7 @@ pub(super) async fn default_grants(connection: &mut PgConnection) -> sqlx::Resul
          group by role
          order by role
         "#,
-        &release::tables() as &[&str],
+        &[release::former_tables(), release::later_tables()].concat() as &[&str],
     )
     .fetch_all(connection)
     .await

@@ -37,8 +37,22 @@ pub(super) struct Revision {
     pub digest: String,
 }
 
-/// The names of the outbox's tables.
-pub(super) fn tables() -> Vec<&'static str> {
-    let created = MIGRATOR.iter().flat_map(|migration| migration.sql.as_str().split("create table ").skip(1));
-    created.filter_map(|rest| rest.split_whitespace().next()).chain(["_sqlx_migrations"]).collect()
+/// The names of the tables that an outbox of 0.1 can have. It may share its schema with a service's own tables.
+pub(super) fn former_tables() -> Vec<&'static str> {
+    created("create table ", |version| version < CHECKSUMS_FROM).chain(["_sqlx_migrations"]).collect()
+}
+
+/// The names of the tables and views that exist only in the schema `tailcar_outbox`.
+pub(super) fn later_tables() -> Vec<&'static str> {
+    let is_later = |version| version >= CHECKSUMS_FROM;
+    created("create table ", is_later)
+        .chain(created("create view ", is_later))
+        .chain(["integration_event"])
+        .collect()
+}
+
+fn created(statement: &'static str, is_wanted: fn(i64) -> bool) -> impl Iterator<Item = &'static str> {
+    let migrations = MIGRATOR.iter().filter(move |migration| is_wanted(migration.version));
+    let rests = migrations.flat_map(move |migration| migration.sql.as_str().split(statement).skip(1));
+    rests.filter_map(|rest| rest.split_whitespace().next())
 }

@@ -48,13 +48,13 @@ pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Er
         -- roles::lacking
         select tailcar_outbox.tailcar_role(component) as "role!"
           from (values
-               ('consumer', has_function_privilege('tailcar_outbox.tailcar_wait_in_outbox(text, text, integer, text, timestamptz)',
+               ('consumer', has_function_privilege('tailcar_outbox.tailcar_claim_new(text, text[], interval)',
                                                    'execute')
                             and has_table_privilege('tailcar_outbox.job_failure', 'select')
                             and has_table_privilege('tailcar_outbox.tailcar_worker', 'insert')),
                ('relay', has_column_privilege('tailcar_outbox.lane', 'lease_token', 'update')),
                ('reconciler', has_table_privilege('tailcar_outbox.tailcar_runner', 'update')),
-               ('janitor', has_table_privilege('tailcar_outbox.job', 'delete'))) as checks (component, is_granted)
+               ('janitor', has_function_privilege('tailcar_outbox.tailcar_remove_jobs(interval, bigint)', 'execute'))) as checks (component, is_granted)
          where component = any($1) and not is_granted
         "#,
         components as &[&str],

@@ -15,7 +15,8 @@ const BAD_PAYLOAD: &str = "BAD_PAYLOAD";
 const BAD_EVENT: &str = "BAD_EVENT";
 
 /// The prefixes of the names of the SQL functions that write jobs.
-const JOB_WRITERS: [&str; 3] = ["tailcar_enqueue", "tailcar_try_enqueue", "tailcar_write_"];
+const JOB_WRITERS: [&str; 4] =
+    ["tailcar_enqueue", "tailcar_try_enqueue", "tailcar_write_", "tailcar_payload_"];
 
 thread_local! {
     /// The `dead_reason` that a job should get for the last [`Error`] whose `source` was called on this thread, if that error is

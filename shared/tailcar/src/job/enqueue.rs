@@ -180,7 +180,7 @@ pub async fn enqueue(tx: &mut PgConnection, jobs: &[NewJob]) -> Result<Vec<Enque
 /// # testkit::pools::scratch(async |db| {
 /// #     sqlx::query("create table purchase (order_id text primary key)").execute(&db).await.unwrap();
 /// place(&db, "A-17").await.unwrap();
-/// #     let events: i64 = sqlx::query_scalar("select count(*) from tailcar_outbox.outbox_event").fetch_one(&db).await.unwrap();
+/// #     let events: i64 = sqlx::query_scalar("select count(*) from tailcar_outbox.outbox").fetch_one(&db).await.unwrap();
 /// #     assert_eq!(events, 1);
 /// # }).await;
 /// # }

@@ -61,7 +61,7 @@ pub struct NewEvent {
 /// # testkit::pools::scratch(async |db| {
 /// #     sqlx::query("create table purchase (order_id text primary key)").execute(&db).await.unwrap();
 /// place(&db, "A-17").await.unwrap();
-/// #     let bodies: Vec<String> = sqlx::query_scalar("select body from tailcar_outbox.outbox_event").fetch_all(&db).await.unwrap();
+/// #     let bodies: Vec<String> = sqlx::query_scalar("select body from tailcar_outbox.integration_event").fetch_all(&db).await.unwrap();
 /// #     assert_eq!(bodies, [r#"{"order_id":"A-17"}"#]);
 /// # }).await;
 /// # }

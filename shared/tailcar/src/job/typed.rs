@@ -122,6 +122,7 @@ pub struct JobRequest {
     id: JobId,
     has_random_id: bool,
     job: NewJob,
+    unset_fields: Option<serde_json::Value>,
     ignores_conflict: bool,
     /// Why the job cannot be enqueued. The builder methods cannot fail, so the error is kept until the job is written.
     refusal: Option<Refusal>,
@@ -129,7 +130,14 @@ pub struct JobRequest {
 
 impl From<NewJob> for JobRequest {
     fn from(job: NewJob) -> Self {
-        Self { id: job.id(), has_random_id: false, job, ignores_conflict: false, refusal: None }
+        Self {
+            id: job.id(),
+            has_random_id: false,
+            job,
+            unset_fields: None,
+            ignores_conflict: false,
+            refusal: None,
+        }
     }
 }
 
@@ -154,6 +162,11 @@ impl JobRequest {
     pub(crate) fn untyped(job_type: &JobType, key: &str, payload: serde_json::Value) -> Self {
         let job = NewJob::new(job_type, job_type.identity().text("key", key), payload);
         NewJob { key: Some(key.to_owned()), ..job }.into()
+    }
+
+    /// Names the fields that were not set in the models of a Python schedule's payload.
+    pub(crate) fn unset_fields(self, unset_fields: Option<serde_json::Value>) -> Self {
+        Self { unset_fields, ..self }
     }
 
     /// Returns the id that the job will have. The same type and key always give the same id, in any process and also in SQL.
@@ -247,6 +260,7 @@ impl JobRequest {
         }
         let mut row = Row::new(self.id(), &self.job)?;
         row.has_random_id = self.has_random_id;
+        row.unset_fields = self.unset_fields.as_ref();
         Ok(row)
     }
 }

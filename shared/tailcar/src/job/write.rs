@@ -1,5 +1,5 @@
-//! Writes jobs together with their outbox events. In the common case of a single job that sets none of the fields `artifact`,
-//! `window` and `group`, the job goes to PostgreSQL as typed parameters. Everything else goes as a JSON array.
+//! Writes jobs together with their rows in the outbox. A single job without an artifact or a window goes to PostgreSQL as plain
+//! parameters, and anything else as an array for each field.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use chrono::{DateTime, Utc};
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 use sqlx::PgConnection;
+use sqlx::types::Json;
 
 use super::conflict::{self, Written};
 use super::limit::check_group;
@@ -39,6 +40,9 @@ pub(crate) struct Row<'a> {
     run_at: Option<DateTime<Utc>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<&'a str>,
+    /// Only the ticks of a Python schedule have these, and they are always written as JSON.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) unset_fields: Option<&'a serde_json::Value>,
     /// Whether the id is random. If so, no other writer can be inserting the same job, so it cannot cause a deadlock.
     #[serde(skip)]
     pub(super) has_random_id: bool,
@@ -64,6 +68,7 @@ impl<'a> Row<'a> {
             key: job.key.as_deref(),
             run_at: job.run_at.map(|time| time.max(DateTime::UNIX_EPOCH)),
             group: job.group.as_deref(),
+            unset_fields: None,
             has_random_id: false,
         })
     }
@@ -82,7 +87,7 @@ fn unsigned_year<S: Serializer>(time: &Option<DateTime<Utc>>, serializer: S) -> 
     time.map(|time| time.to_rfc3339().trim_start_matches('+').to_owned()).serialize(serializer)
 }
 
-/// Returns `rows` as the JSON array that `tailcar_write_jobs` takes.
+/// Returns `rows` as the JSON array that `tailcar_insert_jobs` takes.
 pub(crate) fn json(rows: &[impl Serialize]) -> Result<String, Error> {
     Ok(serde_json::to_string(rows).map_err(|error| sqlx::Error::Encode(error.into()))?)
 }
@@ -94,7 +99,7 @@ pub(crate) fn json(rows: &[impl Serialize]) -> Result<String, Error> {
 pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Written>, Error> {
     let outcomes = match rows {
         [] => Vec::new(),
-        [row @ Row { artifact: None, window: None, group: None, .. }] => vec![write_one(tx, row).await?],
+        [row @ Row { artifact: None, window: None, .. }] => vec![write_one(tx, row).await?],
         _ => write_in_parts(tx, rows).await?,
     };
     #[cfg(feature = "worker")]
@@ -131,7 +136,7 @@ async fn write_one(tx: &mut PgConnection, row: &Row<'_>) -> Result<Written, Erro
     let outcome = sqlx::query_scalar!(
         r#"
         -- enqueue::one
-        select tailcar_outbox.tailcar_write_job($1, $2, $3, $4::text::jsonb, $5, $6, $7, $8, $9, $10) as "outcome!"
+        select tailcar_outbox.tailcar_write_job($1, $2, $3, $4::text::jsonb, $5, $6, $7, $8, $9, $10, $11, null) as "outcome!"
         "#,
         row.job_id.as_str(),
         row.job_type,
@@ -143,6 +148,7 @@ async fn write_one(tx: &mut PgConnection, row: &Row<'_>) -> Result<Written, Erro
         row.run_at,
         row.ordering_key,
         row.trace_header,
+        row.group,
     )
     .fetch_one(tx)
     .fault_point("enqueue::one")
@@ -152,16 +158,40 @@ async fn write_one(tx: &mut PgConnection, row: &Row<'_>) -> Result<Written, Erro
 }
 
 async fn write_many(tx: &mut PgConnection, rows: &[&Row<'_>]) -> Result<Vec<Written>, Error> {
+    let extras = |row: &Row<'_>| {
+        (row.artifact.is_some() || row.window.is_some())
+            .then(|| serde_json::json!({ "artifact": row.artifact, "window": row.window }))
+    };
     let outcomes = sqlx::query_scalar!(
         r#"
         -- enqueue::enqueue
-        select coalesce(difference, outcome) as "outcome!" from tailcar_outbox.tailcar_write_jobs($1::text::json)
+        select tailcar_outbox.tailcar_write_jobs($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12) as "outcomes!"
         "#,
-        json(rows)?,
+        column(rows, |row| Some(row.job_id.as_str())) as _,
+        column(rows, |row| Some(row.job_type)) as _,
+        column(rows, |row| Some(row.destination)) as _,
+        column(rows, |row| Some(Json(&*row.payload))) as _,
+        column(rows, |row| Some(row.max_attempts)) as _,
+        column(rows, |row| row.max_age.map(interval)) as _,
+        column(rows, |row| row.key) as _,
+        column(rows, |row| row.run_at) as _,
+        column(rows, |row| row.ordering_key) as _,
+        column(rows, |row| row.trace_header) as _,
+        column(rows, |row| row.group) as _,
+        column(rows, extras) as _,
     )
-    .fetch_all(tx)
+    .fetch_one(tx)
     .fault_point("enqueue::enqueue")
     .await
     .map_err(Error::of_writer)?;
     Ok(outcomes.iter().map(|outcome| conflict::parse(outcome)).collect::<Result<_, _>>()?)
+}
+
+/// Returns one field of all `rows`, or `None` if no row has a value, which spares PostgreSQL an array of nulls.
+fn column<'r, 'a, T>(
+    rows: &[&'r Row<'a>],
+    field: impl Fn(&'r Row<'a>) -> Option<T>,
+) -> Option<Vec<Option<T>>> {
+    let values: Vec<_> = rows.iter().map(|row| field(row)).collect();
+    values.iter().any(Option::is_some).then_some(values)
 }

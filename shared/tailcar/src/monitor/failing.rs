@@ -114,8 +114,8 @@ pub async fn starts(db: impl PgExecutor<'_>) -> Result<Vec<FailedStart>, Error> 
         select destination, failed_at, error
           from tailcar_outbox.tailcar_start_failure as failure
          where failed_at >= (select enqueued_at
-                               from tailcar_outbox.job
-                              where finished_at is null and destination = failure.destination
+                               from tailcar_outbox.outbox
+                              where destination = failure.destination and enqueued_at <= now()
                               order by 1
                               limit 1)
          order by destination

@@ -15,7 +15,7 @@ with failed as materialized (
              limit (select $3::bigint)) as failure
      -- The limit keeps the planner from reading all jobs for a join.
      cross join lateral (select destination, job_type, status, redrive_generation
-                           from tailcar_outbox.job
+                           from tailcar_outbox.tailcar_job_detail
                           where job_id = failure.job_id
                           limit 1) as job
      -- Whoever redrives a job has dealt with its earlier failures.
@@ -29,11 +29,10 @@ select destination as "destination!", job_type as "job_type?", failed as "failed
  cross join lateral (
        select count(*) as succeeded
          from (select
-                 from tailcar_outbox.job
-                -- In the words of the index job_finished.
-                where finished_at is not null and dead_reason is null and coalesce(dismissed_at, finished_at) >= since
+                 from tailcar_outbox.job_success
+                where finished_at >= since
                   and destination = failed.destination and (job_type = failed.job_type) is not false
-                order by coalesce(dismissed_at, finished_at)
+                order by finished_at
                 limit failed.failed) as done
        ) as counted
  where failed >= $2 and succeeded < failed

@@ -140,10 +140,10 @@ pub async fn dead(db: impl PgExecutor<'_>) -> Result<Vec<Dead>, Error> {
         r#"
         -- gauges::dead
         with recursive place (destination) as (
-            (select destination from tailcar_outbox.job where dead_reason <> 'STALE' and dismissed_at is null order by 1 limit 1)
+            (select destination from tailcar_outbox.job_death where dead_reason <> 'STALE' and dismissed_at is null order by 1 limit 1)
             union all
             select (select destination
-                      from tailcar_outbox.job
+                      from tailcar_outbox.job_death
                      where dead_reason <> 'STALE' and dismissed_at is null and destination > place.destination
                      order by 1
                      limit 1)
@@ -153,7 +153,7 @@ pub async fn dead(db: impl PgExecutor<'_>) -> Result<Vec<Dead>, Error> {
             select place.destination, dead_reason, false as dismissed
               from place
              cross join lateral (select dead_reason
-                                   from tailcar_outbox.job
+                                   from tailcar_outbox.job_death
                                   where dead_reason <> 'STALE'
                                     and dismissed_at is null
                                     and destination = place.destination
@@ -161,9 +161,9 @@ pub async fn dead(db: impl PgExecutor<'_>) -> Result<Vec<Dead>, Error> {
                                   limit (select $1::bigint)) as oldest
         ), closed as (
             select destination, dead_reason, dismissed_at is not null as dismissed
-              from tailcar_outbox.job
+              from tailcar_outbox.job_death
              where dead_reason = 'STALE' or dismissed_at is not null
-             order by finished_at desc, job_id desc
+             order by coalesce(dismissed_at, finished_at) desc
              limit (select $1::bigint)
         )
         select destination as "destination!", dead_reason as "reason!", dismissed as "dismissed!", count(*) as "count!"
@@ -192,16 +192,11 @@ pub async fn estimated_succeeded(db: impl PgExecutor<'_>) -> Result<u64, Error> 
     let jobs = sqlx::query_scalar!(
         r#"
         -- gauges::estimated_succeeded
-        select case when job.reltuples >= 0
-                    then (job.reltuples - unfinished.reltuples - dead.reltuples)::bigint
-                    else (select count(*)
-                            from (select from tailcar_outbox.job where status = 'SUCCEEDED' limit 100000) as counted)
+        select case when reltuples >= 0 then reltuples::bigint
+                    else (select count(*) from (select from tailcar_outbox.job_success limit 100000) as counted)
                end as "jobs!"
-          from pg_class as job
-          join pg_class as unfinished using (relnamespace)
-          join pg_class as dead using (relnamespace)
-         where relnamespace = 'tailcar_outbox'::regnamespace
-           and (job.relname, unfinished.relname, dead.relname) = ('job', 'job_unfinished', 'job_dead')
+          from pg_class
+         where oid = 'tailcar_outbox.job_success'::regclass
         "#
     )
     .fetch_one(db)
@@ -218,29 +213,26 @@ pub async fn new_events(db: impl PgExecutor<'_>) -> Result<Vec<NewEvents>, Error
         r#"
         -- gauges::new_events
         with recursive place (destination) as (
-            (select destination from tailcar_outbox.outbox_event where status = 'NEW' order by 1 limit 1)
+            (select destination from tailcar_outbox.tailcar_messages where is_unsent order by 1 limit 1)
             union all
             select (select destination
-                      from tailcar_outbox.outbox_event
-                     where status = 'NEW' and destination > place.destination
+                      from tailcar_outbox.tailcar_messages
+                     where is_unsent and destination > place.destination
                      order by 1
                      limit 1)
               from place
              where place.destination is not null
         )
         select place.destination as "destination!", count(*) as "count!",
-               (extract(epoch from now() - min(created_at)) * 1000)::bigint as "oldest_ms!",
-               (extract(epoch from now() - min(created_at) filter (where job_id is null)) * 1000)::bigint as for_others_ms
+               (extract(epoch from now() - min(due_since)) * 1000)::bigint as "oldest_ms!",
+               (extract(epoch from now() - min(due_since) filter (where not is_job)) * 1000)::bigint as for_others_ms
           from place
-         cross join lateral (select created_at, job_id, next_attempt_at, send_round, last_error
-                               from tailcar_outbox.outbox_event
-                              where status = 'NEW'
-                                and destination = place.destination
-                              order by next_attempt_at, sequence
+         cross join lateral (select due_since, is_job, send_at, send_round, send_error
+                               from tailcar_outbox.tailcar_messages
+                              where is_unsent and destination = place.destination and (held_until > now()) is not true
+                              order by send_at, sequence
                               limit (select $1::bigint)) as first
-         where created_at <= now()
-           and next_attempt_at <> tailcar_outbox.tailcar_parked()
-           and (next_attempt_at <= now() or send_round = 0 or last_error is not null)
+         where due_since <= now() and (send_at <= now() or send_round = 0 or send_error is not null)
          group by place.destination
          order by place.destination
         "#,
@@ -263,8 +255,8 @@ pub async fn dead_events(db: impl PgExecutor<'_>) -> Result<Vec<(String, u64)>, 
         r#"
         -- gauges::dead_events
         select destination, count(*) as "count!"
-          from tailcar_outbox.outbox_event
-         where dead_reason is not null
+          from tailcar_outbox.job_death
+         where dead_reason = 'UNSENDABLE'
          group by destination
          order by destination
         "#

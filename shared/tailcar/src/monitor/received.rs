@@ -33,13 +33,15 @@ pub(crate) async fn waits(
           from unnest($1::text[]) as name
          cross join lateral (
                select enqueued_at
-                 from (select status, job_key, payload, enqueued_at
-                         from tailcar_outbox.job
-                        where finished_at is null and destination = name collate "C" and enqueued_at <= now()
+                 from (select job_id, status, enqueued_at
+                         from tailcar_outbox.outbox
+                        where destination = name collate "C" and enqueued_at <= now()
                         order by enqueued_at
                         limit (select $2::bigint)) as due
-                where case when status = 'PENDING' and job_key ~ '^[^:]+:(event|eventbridge|s3|sns|sqs):'
-                           then payload ?& '{body, attributes, id}' end
+                where status = 'PENDING'
+                  and (select case when job_key ~ '^[^:]+:(event|eventbridge|s3|sns|sqs):' then payload ?& '{body, attributes, id}' end
+                         from tailcar_outbox.job
+                        where job_id = due.job_id)
                 order by enqueued_at
                 limit 1) as oldest
         "#,

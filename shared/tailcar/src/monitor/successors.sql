@@ -5,18 +5,18 @@
 select class.oldest_id as "oldest_id!", successor.job_id as "job_id!"
   from unnest($1::text[], $2::boolean[]) as class (oldest_id, is_parked)
  cross join lateral (select destination, job_type, enqueued_at
-                       from tailcar_outbox.job
+                       from tailcar_outbox.tailcar_job_detail
                       where job_id = class.oldest_id
-                        and (finished_at is not null or lease_until is not null or coalesce(ready_at, next_attempt_at) > now())
+                        and (finished_at is not null or lease_until is not null or next_attempt_at > now())
                       limit 1) as oldest
  cross join lateral (select job_id
-                       from (select job_id, job_type, lease_until, ready_at, next_attempt_at
-                               from tailcar_outbox.job
-                              where finished_at is null and destination = oldest.destination
+                       from (select job_id, job_type, lease_until, is_parked, next_attempt_at
+                               from tailcar_outbox.outbox
+                              where destination = oldest.destination
                                 -- The survey compares whole milliseconds, so its oldest job may be slightly younger than others.
                                 and enqueued_at between oldest.enqueued_at - interval '1 ms' and now()
                               order by enqueued_at
                               limit (select $3::bigint)) as later
-                      where job_type = oldest.job_type and lease_until is null and coalesce(ready_at, next_attempt_at) <= now()
-                        and (ready_at is not null) = class.is_parked
+                      where job_type = oldest.job_type and lease_until is null and next_attempt_at <= now()
+                        and later.is_parked = class.is_parked
                       limit 1) as successor

@@ -16,10 +16,8 @@ with due as (
       from due
      cross join lateral (
            select destination, job_type, ran_ms, greatest(date_part('epoch', finished_at - enqueued_at) * 1000, 0)::bigint as ms
-             from tailcar_outbox.job
-            -- In the words of the index job_finished.
-            where finished_at is not null and dead_reason is null
-              and coalesce(dismissed_at, finished_at) >= minute and coalesce(dismissed_at, finished_at) < until
+             from tailcar_outbox.job_success
+            where finished_at >= minute and finished_at < until
            offset 0) as succeeded
      group by destination, job_type
 ), done as (
@@ -56,7 +54,7 @@ select minute,
                   from (select destination, jobs from done
                         union all
                         select destination, 1
-                          from tailcar_outbox.outbox_event
+                          from tailcar_outbox.integration_event
                          where job_id is null and published_at >= minute and published_at < until) as each
                  group by destination) as counted),
        (select coalesce(jsonb_object_agg(destination, count), '{}')

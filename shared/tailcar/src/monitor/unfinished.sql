@@ -2,11 +2,11 @@
 --
 -- $1 the most jobs of each kind in a destination, $2 whether those that are due or those that are not.
 with recursive place (destination) as (
-    (select destination from tailcar_outbox.job where finished_at is null order by 1 limit 1)
+    (select destination from tailcar_outbox.outbox where enqueued_at > '-infinity' order by 1 limit 1)
     union all
     select (select destination
-              from tailcar_outbox.job
-             where finished_at is null and destination > place.destination
+              from tailcar_outbox.outbox
+             where enqueued_at > '-infinity' and destination > place.destination
              order by 1
              limit 1)
       from place
@@ -18,18 +18,18 @@ select place.destination as "destination!", job_type as "job_type!", status as "
  -- Separate branches, since `(enqueued_at <= now()) = $2` would be no range of the index.
  cross join lateral (
        (select job_type, status, enqueued_at as since, false as is_parked
-          from tailcar_outbox.job
-         where not $2 and finished_at is null and destination = place.destination and enqueued_at > now()
+          from tailcar_outbox.outbox
+         where not $2 and destination = place.destination and enqueued_at > now()
          order by enqueued_at
          limit (select $1::bigint))
        union all
        (select job_type, status, enqueued_at, false
-          from (select job_type, status, enqueued_at, group_name
-                  from tailcar_outbox.job
-                 where $2 and finished_at is null and destination = place.destination and enqueued_at <= now()
+          from (select job_type, status, enqueued_at, turn_group
+                  from tailcar_outbox.outbox
+                 where $2 and destination = place.destination and enqueued_at <= now()
                  order by enqueued_at
                  limit (select 10 * $1::bigint)) as due
-         where group_name is null
+         where turn_group is null
          limit (select $1::bigint))
        union all
        -- Jobs of groups that have had their turn.
@@ -41,12 +41,12 @@ select place.destination as "destination!", job_type as "job_type!", status as "
                              order by group_name, tailcar_turn.place
                              limit (select $1::bigint)) as turn
         cross join lateral (select job_type, status, enqueued_at
-                              from tailcar_outbox.job
+                              from tailcar_outbox.outbox
                              where job_id = turn.job_id and enqueued_at <= now()
                              limit 1) as job
        union all
        -- Those whose time has come without anybody noticing.
-       select job_type collate "default", 'PENDING', wake_at, true
+       select job_type, 'PENDING', wake_at, true
          from (select job_type, state, wake_at
                  from tailcar_outbox.tailcar_turn
                 where $2 and destination = place.destination and wake_at <= now()
@@ -56,7 +56,7 @@ select place.destination as "destination!", job_type as "job_type!", status as "
        union all
        -- Those that wait for their turn are only as late as the admission is. But the whole wait counts for a job without a
        -- group that shares a group's limit, since its writer may know nothing of that limit.
-       (select job_type collate "default", case when admitted_at is null then 'PENDING' else 'RETRY' end,
+       (select job_type, case when admitted_at is null then 'PENDING' else 'RETRY' end,
                case when group_name = tailcar_outbox.tailcar_no_group()
                          and (select tailcar_outbox.tailcar_limits_groups(place.destination)) then enqueued_at
                     else (select tailcar_outbox.tailcar_admission_due_at(place.destination))

@@ -89,7 +89,7 @@ impl Progress {
                  where job_type = $1 and enqueued_until = $2
                 returning $4::text::json as jobs
             )
-            select count(*) as "enqueued!" from moved cross join tailcar_outbox.tailcar_write_jobs(jobs) where outcome = 'CREATED'
+            select count(*) as "enqueued!" from moved cross join tailcar_outbox.tailcar_insert_jobs(jobs) where outcome = 'CREATED'
             "#,
             self.job_type,
             self.enqueued_until,

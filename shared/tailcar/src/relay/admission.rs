@@ -1,7 +1,7 @@
 //! Admits parked jobs, as far as the limits of their destination allow.
 //!
-//! A job is *parked* while a concurrency or rate limit may hold it back, and its outbox event is then not due. Admitting the
-//! job makes its event due, and the event is then sent like any other. The SQL function `tailcar_look_at_groups` decides which
+//! A job is *parked* while a concurrency or rate limit may hold it back, and it then has no message to send. Admitting the
+//! job makes its message due, which is then sent like any other. The SQL function `tailcar_look_at_groups` decides which
 //! jobs may run. This module calls the SQL, and its `Gate` decides how often.
 
 use std::time::{Duration, Instant};

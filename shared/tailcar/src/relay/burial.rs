@@ -8,7 +8,6 @@ use sqlx::PgExecutor;
 use super::outbox::EventKey;
 use crate::Error;
 use crate::fault::FaultPoint;
-use crate::job::DeadReason;
 use crate::job::values::{error_text, interval, unsigned};
 
 /// An event that can never be sent.
@@ -21,54 +20,35 @@ pub struct Unsendable {
     pub error: String,
 }
 
-/// What happened to events that can never be sent.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Burial {
-    /// The number of events that are DEAD now.
-    pub dead: u64,
-    /// The number of jobs that have died with their events.
-    pub jobs: u64,
-    /// The number of events that stay NEW because a consumer has claimed their job. They are due again when its lease ends.
-    pub deferred: u64,
-}
-
-/// Makes events DEAD together with their jobs, so that no job waits for a message that cannot come.
+/// Makes these events DEAD, and returns how many have died. A job dies with its event, so that it does not wait for a message that
+/// cannot come, and an integration event gets a dead job through which it can be redriven.
 ///
-/// A job becomes DEAD unless it has finished, or has been redriven since the event was written. While a consumer has claimed
-/// the job, neither job nor event changes until the lease ends. Body, reason and error are kept for whoever redrives the job.
-///
-/// The SQL function `tailcar_bury` runs with its owner's permissions, so the relay's database role needs no permission on jobs.
+/// An event is left alone if it has changed since it was read, or if its job is locked or running.
 ///
 /// # Errors
 ///
 /// [`Error::Database`]. Nothing was changed.
-pub async fn bury(db: impl PgExecutor<'_>, unsendable: &[Unsendable]) -> Result<Burial, Error> {
+pub async fn bury(db: impl PgExecutor<'_>, unsendable: &[Unsendable]) -> Result<u64, Error> {
     let mut unsendable: Vec<_> = unsendable.iter().collect();
     unsendable.sort_by(|one, other| one.key.cmp(&other.key));
     let event_ids: Vec<_> = unsendable.iter().map(|event| event.key.event_id.clone()).collect();
     let rounds: Vec<_> = unsendable.iter().map(|event| event.key.send_round).collect();
     let reasons: Vec<_> = unsendable.iter().map(|event| event.reason.to_owned()).collect();
     let errors: Vec<_> = unsendable.iter().map(|event| error_text(&event.error)).collect();
-    let burial = sqlx::query!(
+    let dead = sqlx::query_scalar!(
         r#"
         -- burial::bury
-        select dead as "dead!", deferred as "deferred!", jobs as "jobs!"
-          from tailcar_outbox.tailcar_bury($1, $2, $3, $4, $5)
+        select tailcar_outbox.tailcar_bury($1, $2, $3, $4) as "dead!"
         "#,
         &event_ids,
         &rounds,
         &reasons,
         &errors,
-        DeadReason::Unsendable.as_str(),
     )
     .fetch_one(db)
     .fault_point("burial::bury")
     .await?;
-    Ok(Burial {
-        dead: unsigned(burial.dead),
-        jobs: unsigned(burial.jobs),
-        deferred: unsigned(burial.deferred),
-    })
+    Ok(unsigned(dead))
 }
 
 /// An event for a destination that the relay has no queue for.
@@ -93,32 +73,30 @@ pub async fn find_unroutable(
         r#"
         -- burial::find_unroutable
         with recursive named (destination) as (
-            (select destination from tailcar_outbox.outbox_event where status = 'NEW' order by destination limit 1)
+            (select destination from tailcar_outbox.tailcar_messages where is_unsent order by destination limit 1)
             union all
-            select (select event.destination
-                      from tailcar_outbox.outbox_event as event
-                     where event.status = 'NEW'
-                       and event.destination > named.destination
-                     order by event.destination
+            select (select destination
+                      from tailcar_outbox.tailcar_messages
+                     where is_unsent and destination > named.destination
+                     order by destination
                      limit 1)
               from named
              where named.destination is not null
         )
-        select event.event_id, event.send_round, event.destination
+        select id as "event_id!", send_round as "send_round!", unknown.destination as "destination!"
           from (select destination
                   from named
                  where destination <> all ($1::text[] || array(select destination from tailcar_outbox.tailcar_worker_destination))
                  order by destination
                  limit 1000) as unknown
          cross join lateral (
-               select event_id, send_round, outbox_event.destination, next_attempt_at, sequence
-                 from tailcar_outbox.outbox_event
-                where outbox_event.destination = unknown.destination
-                  and status = 'NEW'
-                  and next_attempt_at <= now() - $2::interval
-                order by next_attempt_at, sequence
+               select id, send_round, send_at, sequence
+                 from tailcar_outbox.tailcar_messages
+                where destination = unknown.destination and is_unsent and send_at <= now() - $2::interval
+                  and (held_until > now()) is not true
+                order by send_at, sequence
                 limit $3) as event
-         order by event.next_attempt_at, event.sequence
+         order by send_at, sequence
          limit $3
         "#,
         configured,

@@ -162,15 +162,14 @@ impl<S: Sender> Pass<'_, S> {
             });
         }
         if !outcome.unsendable.is_empty() {
-            let burial = db.run(async |db| burial::bury(db, &outcome.unsendable).await).await?;
+            let dead = db.run(async |db| burial::bury(db, &outcome.unsendable).await).await?;
             for Unsendable { key, reason, error } in &outcome.unsendable {
                 let (destination, id) = (lane.destination, &key.event_id);
                 error!(destination, event.id = id, reason, "an event can never be sent: {error}");
             }
             lane.update_report(|report| {
                 report.writes += 1;
-                report.dead += burial.dead;
-                report.dead_jobs += burial.jobs;
+                report.dead += dead;
             });
         }
         Ok(())

@@ -232,10 +232,10 @@ impl<S: Sender> Relay<S> {
             reason: UNKNOWN_DESTINATION,
             error: format!("no relay drains destination {}", event.destination),
         });
-        let burial = burial::bury(self.db.db(), &unsendable.collect::<Vec<_>>()).await?;
-        if burial.dead > 0 {
-            tracing::error!(dead = burial.dead, "{} events for unknown destinations are DEAD", burial.dead);
+        let dead = burial::bury(self.db.db(), &unsendable.collect::<Vec<_>>()).await?;
+        if dead > 0 {
+            tracing::error!(dead, "{dead} events for unknown destinations are DEAD");
         }
-        Ok(burial.dead)
+        Ok(dead)
     }
 }

@@ -1,11 +1,11 @@
-//! The relay's SQL statements on outbox events. They read the events that are due, and then mark them as published or postpone
-//! them.
+//! The relay's SQL statements on *events*, the messages that it has to send. An event is a job's row in the table `outbox`, or a row
+//! of `integration_event`. The statements read the events that are due, and then mark them as published or postpone them.
 //!
 //! Events are selected by state, never by how far somebody has read: transactions do not commit in the order
 //! of `sequence`. A [`Cursor`] only avoids reading the same rows again. The module `rescans` moves it back
 //! to events that were committed late.
 //!
-//! An event's `send_round`, or *round*, counts how often it was set back to NEW to be sent again. Each change of an event
+//! An event's `send_round`, or *round*, rises whenever it has to be sent again. Each change of an event
 //! compares that number, so a relay that read the event in an earlier round cannot make it PUBLISHED or DEAD.
 //!
 //! Statements whose plan must not depend on statistics are SQL functions, in `schema/outbox/functions/relay`.
@@ -23,10 +23,11 @@ use crate::fault::FaultPoint;
 use crate::job::EventId;
 use crate::job::values::{error_text, interval, milliseconds, unsigned};
 
-/// An event's id with its `send_round`, which rises each time the event is set back to NEW. A relay's update of the event takes
-/// effect only if that number is still the one that the relay has read.
+/// An event's id with its `send_round`, which rises whenever the event has to be sent again. A relay's update of the event
+/// takes effect only if that number is still the one that the relay has read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EventKey {
+    /// The id of the job or of the integration event.
     pub event_id: EventId,
     pub send_round: i32,
 }
@@ -54,17 +55,17 @@ pub struct Event {
 /// How far one relay has read a destination's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cursor {
-    pub(crate) next_attempt_at: DateTime<Utc>,
+    pub(crate) send_at: DateTime<Utc>,
     pub(crate) sequence: i64,
 }
 
 impl Cursor {
-    pub const START: Self = Self { next_attempt_at: DateTime::UNIX_EPOCH, sequence: 0 };
+    pub const START: Self = Self { send_at: DateTime::UNIX_EPOCH, sequence: 0 };
 
     /// Returns a position a few seconds earlier. A read from there also finds the events of short transactions that were still
     /// open when the cursor passed them.
     pub(crate) fn with_overlap(self) -> Self {
-        Self { next_attempt_at: self.next_attempt_at - RECENT, sequence: 0 }
+        Self { send_at: self.send_at - RECENT, sequence: 0 }
     }
 }
 
@@ -90,14 +91,14 @@ pub struct DueEvents {
 
 struct Row {
     event_id: EventId,
-    event_type: String,
+    is_job: bool,
     send_round: i32,
     body: Option<String>,
     attributes: Option<Json<BTreeMap<String, String>>>,
     ordering_key: Option<String>,
     trace_header: Option<String>,
     attempt_count: i32,
-    next_attempt_at: DateTime<Utc>,
+    send_at: DateTime<Utc>,
     sequence: i64,
     bytes: i32,
     age_ms: i64,
@@ -106,7 +107,7 @@ struct Row {
 impl From<Row> for Event {
     fn from(row: Row) -> Self {
         let mut attributes = row.attributes.unwrap_or_default().0;
-        if row.event_type == "tailcar-event" {
+        if !row.is_job {
             attributes.insert("tailcar_event_id".to_owned(), row.event_id.clone());
             attributes.insert("tailcar_sequence".to_owned(), row.sequence.to_string());
         }
@@ -124,7 +125,7 @@ impl From<Row> for Event {
 
 /// Reads the due events of one destination after the cursor `after`. It returns none while the destination is paused.
 ///
-/// It takes no locks. Only the relay that has leased the destination sends its events, and a later update of an event does
+/// It keeps no locks. Only the relay that has leased the destination sends its events, and a later update of an event does
 /// nothing if its `send_round` has changed since this read.
 pub async fn read_due(
     db: impl PgExecutor<'_>,
@@ -136,28 +137,21 @@ pub async fn read_due(
         Row,
         r#"
         -- outbox::read_due
-        select event_id, event_type, send_round, body, attributes as "attributes: _", ordering_key, trace_header,
-               attempt_count, next_attempt_at, sequence, bytes as "bytes!",
-               (extract(epoch from now() - created_at) * 1000)::bigint as "age_ms!"
-          from (select due.*, sum(bytes) over (order by next_attempt_at, sequence) as bytes_so_far
-                  from (select event_id, event_type, send_round, attributes, ordering_key, trace_header, attempt_count,
-                               next_attempt_at, sequence, created_at,
-                               case when octet_length(body) <= $6::bigint then body end as body,
-                               case when octet_length(body) <= $6::bigint then octet_length(body) else 0 end
-                                   + octet_length(concat(attributes, ordering_key)) as bytes
-                          from tailcar_outbox.outbox_event
-                         where destination = $1
-                           and status = 'NEW'
-                           and next_attempt_at <= now()
-                           and (next_attempt_at, sequence) > ($2, $3)
-                           and not exists (select from tailcar_outbox.lane where lane.destination = $1 and paused_until > now())
-                         order by next_attempt_at, sequence
-                         limit $4) as due) as measured
+        select id as "event_id!", is_job as "is_job!", send_round as "send_round!", case when fits then message end as body,
+               attributes as "attributes: _", ordering_key, trace_header, send_failures as "attempt_count!", send_at as "send_at!",
+               sequence as "sequence!", bytes as "bytes!", (extract(epoch from now() - due_since) * 1000)::bigint as "age_ms!"
+          from (select *, sum(bytes) over (rows unbounded preceding) as bytes_so_far
+                  from tailcar_outbox.tailcar_due_messages($1, $2, $3, $4),
+                       lateral (select coalesce(body, tailcar_outbox.tailcar_message(1, job_type, id, redrive_generation)) offset 0)
+                           as built (message),
+                       lateral (select octet_length(message) <= $6::bigint) as size (fits),
+                       lateral (select case when fits then octet_length(message) else 0 end
+                                       + octet_length(concat(attributes, ordering_key))) as total (bytes)) as measured
          where bytes_so_far - bytes < $5
-         order by next_attempt_at, sequence
+         order by send_at, sequence
         "#,
         destination,
-        after.next_attempt_at,
+        after.send_at,
         after.sequence,
         whole(bounds.events),
         whole(bounds.bytes),
@@ -169,9 +163,7 @@ pub async fn read_due(
 
     let bytes: i64 = rows.iter().map(|row| i64::from(row.bytes)).sum();
     let more = rows.len() >= bounds.events || bytes >= whole(bounds.bytes);
-    let cursor = rows
-        .last()
-        .map_or(after, |row| Cursor { next_attempt_at: row.next_attempt_at, sequence: row.sequence });
+    let cursor = rows.last().map_or(after, |row| Cursor { send_at: row.send_at, sequence: row.sequence });
     Ok(DueEvents { events: rows.into_iter().map(Event::from).collect(), cursor, more })
 }
 
@@ -195,9 +187,9 @@ pub async fn read_ordered(
         Row,
         r#"
         -- outbox::read_ordered
-        select event_id as "event_id!", event_type as "event_type!", send_round as "send_round!", body,
+        select event_id as "event_id!", false as "is_job!", send_round as "send_round!", body,
                attributes as "attributes: _", coalesce(ordering_key, event_id) as ordering_key, trace_header,
-               attempt_count as "attempt_count!", next_attempt_at as "next_attempt_at!", sequence as "sequence!",
+               attempt_count as "attempt_count!", next_attempt_at as "send_at!", sequence as "sequence!",
                octet_length(body) as "bytes!", (extract(epoch from now() - created_at) * 1000)::bigint as "age_ms!"
           from tailcar_outbox.tailcar_ordered_events($1, $2, $3, $4) with ordinality
          where not exists (select from tailcar_outbox.lane where lane.destination = $1 and paused_until > now())
@@ -216,10 +208,10 @@ pub async fn read_ordered(
     Ok(DueEvents { events: rows.into_iter().map(Event::from).collect(), cursor: Cursor::START, more })
 }
 
-/// Marks the `sent` events as PUBLISHED, and returns how many of them this call has changed.
+/// Marks the `sent` events as PUBLISHED, and returns how many of them need not be sent again.
 ///
-/// An event is left unchanged if, since it was read, another relay has marked it, or it has become DEAD, or it was set back to
-/// NEW. Its message may then be sent twice, which consumers tolerate.
+/// An event is left unchanged if, since it was read, another relay has marked it, or it has become DEAD, or has to be sent again.
+/// So is a job that is locked or running. Its message may then be sent twice, which consumers tolerate.
 ///
 /// # Errors
 ///

@@ -43,7 +43,6 @@ pub struct LaneReport {
     pub transient: u64,
     /// The number of events that were made DEAD.
     pub dead: u64,
-    pub dead_jobs: u64,
     /// The number of SQS calls that sent messages, with or without a response.
     pub batches: u64,
     /// The number of refused SQS calls that were split in two and repeated.

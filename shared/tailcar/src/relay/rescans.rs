@@ -191,8 +191,8 @@ impl Rescans {
             let row = rows.iter().find(|row| row.queue.as_ref() == Some(&name)).unwrap_or(summary);
             let progress = state.destinations.entry(name.clone()).or_default();
             progress.start = row.next_start;
-            if let Some((next_attempt_at, place)) = row.due_at.zip(row.place) {
-                progress.first_due = Some(Cursor { next_attempt_at, sequence: place - 1 });
+            if let Some((send_at, place)) = row.due_at.zip(row.place) {
+                progress.first_due = Some(Cursor { send_at, sequence: place - 1 });
                 due.push(name);
             }
         }
@@ -223,5 +223,5 @@ impl Rescans {
 }
 
 fn before(start: Start) -> Cursor {
-    start.map_or(Cursor::START, |next_attempt_at| Cursor { next_attempt_at, sequence: 0 })
+    start.map_or(Cursor::START, |send_at| Cursor { send_at, sequence: 0 })
 }

@@ -85,9 +85,9 @@ async fn destinations(db: impl PgExecutor<'_>) -> Result<(DateTime<Utc>, Vec<Str
         r#"
         -- expiry::destinations
         with recursive found (name) as (
-            (select destination from tailcar_outbox.job where finished_at is null order by 1 limit 1)
+            (select destination from tailcar_outbox.outbox where enqueued_at <= now() order by 1 limit 1)
             union all
-            select (select destination from tailcar_outbox.job where finished_at is null and destination > name order by 1 limit 1)
+            select (select destination from tailcar_outbox.outbox where enqueued_at <= now() and destination > name order by 1 limit 1)
               from found
              where name is not null
         )

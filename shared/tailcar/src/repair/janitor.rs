@@ -1,12 +1,9 @@
-//! The janitor removes old rows: finished jobs with their outbox events, sent integration events (messages for other services),
+//! The janitor removes old rows: finished jobs, sent integration events (messages for other services),
 //! the stored copies of unusable dead-letter messages, and the rows of worker processes that are gone.
 //!
 //! A job is removed when it is so old that no message about it can still exist, provided that it is SUCCEEDED, DEAD(`STALE`)
-//! because its input was replaced, or dismissed, which means that an operator has accepted it as dead. Unfinished jobs, jobs with
-//! an unsent event, other dead jobs and the rows of artifacts (objects in S3) stay.
-//!
-//! The event of a job that has succeeded is removed much sooner, once 10,000 newer jobs have succeeded, because the event would
-//! take more space than its job.
+//! because its input was replaced, or dismissed, which means that an operator has accepted it as dead. Unfinished jobs, other dead
+//! jobs and the rows of artifacts (objects in S3) stay.
 //!
 //! A run removes small batches until no old rows are left or its time runs out. It leaves locked jobs to the next run. Several
 //! janitors may run at once.
@@ -123,13 +120,12 @@ async fn run_on(db: &BoundedPool, retention: &Retention, time: TimeLeft) -> Resu
     let mut report = JanitorReport::default();
     loop {
         let removed = db.run(async |db| remove_jobs(db, age, batch).await).await?;
-        let trimmed = db.run(async |db| trim_events(db, batch).await).await?;
         let published = db.run(async |db| remove_published(db, age, batch).await).await?;
         let quarantined = db.run(async |db| remove_quarantined(db, age, batch).await).await?;
-        report.jobs += removed.jobs;
-        report.events += removed.events + trimmed.events + published;
+        report.jobs += removed;
+        report.events += published;
         report.quarantined += quarantined;
-        let most = removed.jobs.max(trimmed.jobs).max(published).max(quarantined);
+        let most = removed.max(published).max(quarantined);
         report.limit_reached = i64::try_from(most).is_ok_and(|most| most >= batch);
         if !report.limit_reached || !time.allows(batch_time) {
             break;
@@ -152,43 +148,18 @@ impl JanitorReport {
     }
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Removed {
-    pub jobs: u64,
-    pub events: u64,
-}
-
-/// Removes at most `limit` jobs, each with its outbox events, that finished longer than `age` ago. For a dead job that an
-/// operator has dismissed, the age counts from the dismissal.
-pub async fn remove_jobs(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> Result<Removed, Error> {
-    let removed = sqlx::query!(
+/// Removes at most `limit` jobs that finished longer than `age` ago, and returns their number. For a dead job that an operator has
+/// dismissed, the age counts from the dismissal.
+pub async fn remove_jobs(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> Result<u64, Error> {
+    let removed = sqlx::query_scalar!(
         r#"
         -- janitor::remove_jobs
-        select jobs as "jobs!", events as "events!" from tailcar_outbox.tailcar_remove_jobs($1, $2)
+        select tailcar_outbox.tailcar_remove_jobs($1, $2) as "jobs!"
         "#,
         interval(age),
         limit,
-    )
-    .fetch_one(db)
-    .fault_point("janitor::remove_jobs")
-    .await?;
-    Ok(Removed { jobs: unsigned(removed.jobs), events: unsigned(removed.events) })
-}
-
-/// Saves space by removing the sent outbox events of the next `limit` jobs that have succeeded, continuing where the last call
-/// stopped. The jobs themselves stay, so `jobs` in the result only says how many were examined.
-async fn trim_events(db: impl PgExecutor<'_>, limit: i64) -> Result<Removed, Error> {
-    let trimmed = sqlx::query!(
-        r#"
-        -- janitor::trim_events
-        select jobs as "jobs!", events as "events!" from tailcar_outbox.tailcar_trim_events($1)
-        "#,
-        limit,
-    )
-    .fetch_one(db)
-    .fault_point("janitor::trim_events")
-    .await?;
-    Ok(Removed { jobs: unsigned(trimmed.jobs), events: unsigned(trimmed.events) })
+    );
+    Ok(unsigned(removed.fetch_one(db).fault_point("janitor::remove_jobs").await?))
 }
 
 /// Removes the rows of worker processes that are gone from `tailcar_worker`. That table has to stay small, because the web
@@ -248,7 +219,7 @@ pub async fn remove_published(db: impl PgExecutor<'_>, age: Duration, limit: i64
         -- janitor::remove_published
         with sent as (
             select event_id
-              from tailcar_outbox.outbox_event
+              from tailcar_outbox.integration_event
              where published_at < now() - $1::interval
                and published_at is not null
                and job_id is null
@@ -256,7 +227,7 @@ pub async fn remove_published(db: impl PgExecutor<'_>, age: Duration, limit: i64
              limit $2
                for update skip locked
         )
-        delete from tailcar_outbox.outbox_event e using sent where e.event_id = sent.event_id
+        delete from tailcar_outbox.integration_event e using sent where e.event_id = sent.event_id
         "#,
         interval(age),
         limit,
@@ -278,7 +249,7 @@ pub async fn remove_quarantined(db: impl PgExecutor<'_>, age: Duration, limit: i
             select message_id
               from tailcar_outbox.quarantined_message
              where last_seen_at < now() - $1::interval
-               and (select dismissed_at is null from tailcar_outbox.job where job_id = message_id) is not true
+               and (select dismissed_at is null from tailcar_outbox.tailcar_job_detail where job_id = message_id) is not true
              order by message_id
              limit $2
                for update skip locked

@@ -1,15 +1,15 @@
 //! The reconciler finds unfinished jobs for which no SQS message will arrive any more, and has their messages sent again.
 //!
-//! A job is *lost* if it is not finished, its current outbox event is PUBLISHED (marked as sent), and nothing has happened to it
+//! A job is *lost* if it is not finished, its message is marked as sent, and nothing has happened to it
 //! for `Pace::safe_delay` or longer. Then its message was lost, purged or has expired, or a consumer has died. The reconciler
-//! *requeues* such a job: it makes the event NEW again, so that the relay sends it. The job's state does not change. If the first
+//! *requeues* such a job: it has the relay send another message. The job's state does not change. If the first
 //! message still arrives, the rows of the job's transaction are nevertheless written only once.
 //!
 //! A message that only waits in a backlog is not lost. So a job is left alone while its destination's consumers still work on
 //! messages that were sent about as long ago, or earlier, but for no longer than `Pace::longest_delay`.
 //!
-//! The reconciler also writes an event again if somebody has deleted it. And if a job that waits for a limit has lost its row in
-//! `tailcar_turn`, which holds its place in the line, the reconciler restores that row.
+//! If a job that waits for a limit has lost its row in `tailcar_turn`, which holds its place in the line, the reconciler restores
+//! that row.
 //!
 //! A run goes through the unfinished jobs page by page until its time is up, and the next run in the same sandbox continues where
 //! it stopped. Several reconcilers may run at once.
@@ -27,7 +27,6 @@ use tracing::{debug, info};
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::fault::FaultPoint;
-use crate::job::message;
 use crate::process::time_left::TimeLeft;
 
 /// The time to allow for examining one page of unfinished jobs. A run reads no further page when less time than this is left.
@@ -38,7 +37,7 @@ const BRIEF_PAGES: usize = 3;
 /// What one search for jobs with lost messages did.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ReconcilerReport {
-    /// The number of jobs that were requeued: their outbox event was reset to NEW, so that their message is sent again.
+    /// The number of jobs that were requeued: their message is sent again.
     pub requeued: usize,
     pub by_destination: BTreeMap<String, usize>,
     /// The most times that any one of these jobs has had its message sent again. It grows as long as the jobs' consumer stays
@@ -220,7 +219,6 @@ async fn requeue_with_delays(
         after.destination,
         after.enqueued_at,
         after.job_id,
-        i64::from(message::VERSION),
         left_over,
         serde_json::json!(delays),
     )

@@ -181,13 +181,11 @@ async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Opti
         -- recorder::end_claims
         select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
           from tailcar_outbox.tailcar_end_claims(
-                   (select $1::text[] from pg_catalog.set_config('tailcar.ran_on', $13, true)),
-                   $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)
+                   (select $1::text[] from pg_catalog.set_config('tailcar.ran_on', $11, true)),
+                   $2, $3, $4, $5, $6, $7, $8, $9, $10)
         "#,
         &guards.job_ids as &[&str],
         &guards.claimed_by,
-        &guards.attempt_counts,
-        &guards.redrive_generations,
         &batch.iter().map(Request::kind).collect::<Vec<_>>() as &[&str],
         &column(batch, |failed| Some(failed.error.as_str())) as &[Option<&str>],
         &column(batch, |failed| failed.wait) as &[Option<PgInterval>],

@@ -12,10 +12,12 @@ pub(super) async fn windows_in_use(db: &PgPool, dataset: &str) -> Result<Vec<Dat
     sqlx::query_scalar!(
         r#"
         -- collect::windows_in_use
-        select window_start as "start!" from tailcar_outbox.job where destination = any($2) and dataset = $1 and finished_at is null
-        union
-        select window_start from tailcar_outbox.job
-         where destination = any($2) and dataset = $1 and dead_reason <> 'STALE' and dismissed_at is null
+        select distinct window_start as "start!"
+          from (select job_id from tailcar_outbox.outbox where destination = any($2) and enqueued_at > '-infinity' and has_window
+                union all
+                select job_id from tailcar_outbox.job_death
+                 where destination = any($2) and dead_reason <> 'STALE' and dismissed_at is null) as open
+         cross join lateral (select window_start from tailcar_outbox.job where job_id = open.job_id and dataset = $1 limit 1) as job
         "#,
         dataset,
         &[PRICE.name, EXPLAIN.name] as &[&str],

@@ -177,7 +177,6 @@ fn history<'a>(job: &ListedJob, rows: &'a Value) -> Vec<Step<'a>> {
     let created = step(&rows["job"]["created_at"], "quiet", "Enqueued".to_owned(), None);
     let sent = list(&rows["events"])
         .iter()
-        .filter(|event| was_sent(event, rows))
         .map(|event| step(&event["published_at"], "quiet", "Sent to the queue".to_owned(), None));
     let is_repeated = |one: &Value, next: &Value| {
         ["error", "redrive_generation"].iter().all(|field| one[field] == next[field])
@@ -194,21 +193,6 @@ fn history<'a>(job: &ListedJob, rows: &'a Value) -> Vec<Step<'a>> {
         [created, started].into_iter().chain(sent).chain(failed).chain(acted).flatten().collect();
     steps.sort_by_key(|step| step.at);
     steps
-}
-
-/// Whether `event` has gone to a queue. A worker has none, and marks the event as published only once the job has ended or has to
-/// wait for its turn.
-fn was_sent(event: &Value, rows: &Value) -> bool {
-    let (generation, published_at) = (&event["redrive_generation"], time(&event["published_at"]));
-    if *generation == rows["job"]["redrive_generation"] {
-        let last_start =
-            time(&rows["job"]["finished_at"]).map(|end| time(&rows["started_at"]).unwrap_or(end));
-        return rows["turn"].is_null() && last_start.is_none_or(|start| published_at < Some(start));
-    }
-    let mut failures = list(&rows["failures"]).iter();
-    failures.any(|failure| {
-        failure["redrive_generation"] == *generation && published_at < time(&failure["failed_at"])
-    })
 }
 
 /// Returns one step for `attempts`, which have failed in a row with the same error.

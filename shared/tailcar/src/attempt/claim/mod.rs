@@ -4,9 +4,8 @@
 //! Both statements lock the jobs' rows, and skip those that are locked already. So overlapping batches neither wait nor deadlock,
 //! and only one of several consumers wins a job.
 //!
-//! An answer that lets a message be deleted must rest on a row that was read under its lock, or it could be out of date. The
-//! exception is the row of a job's *window*, the time span of a dataset that it works on. A window's generation only rises, so a
-//! job for an older generation stays stale.
+//! An answer that lets a message be deleted must rest on a row that was read under its lock, or on a fact that cannot change again:
+//! a generation that has ended stays so, since a redrive begins a new one with its own message.
 
 mod row;
 mod simulated;
@@ -19,7 +18,7 @@ use sqlx::types::Uuid;
 use sqlx::{PgExecutor, PgPool};
 use tracing::warn;
 
-pub(crate) use self::row::Row;
+pub(crate) use self::row::{Row, unreadable};
 use super::Unfinished;
 use super::answer::Answer;
 use super::delegation::Delegation;
@@ -153,6 +152,8 @@ pub struct ClaimedJob {
     /// The job's payload as JSON text. It is not parsed with the claim, because `jsonb` can hold numbers that Rust cannot read,
     /// such as `1e400`. Such a payload must fail only its own job, and not the whole batch.
     pub payload: String,
+    /// The names of the fields that a Python model had not set, as JSON text.
+    pub unset_fields: Option<String>,
     /// The byte range of an S3 object that the job reads, if it refers to one.
     pub artifact: Option<Part>,
     /// The time span of a dataset that the job works on, if it has one. The job's transaction checks again that the data of that
@@ -193,7 +194,7 @@ pub struct Answered {
 /// - Of several messages for one job, at most one wins.
 /// - A job that must run alone gets [`Answer::Suspect`], and is not changed.
 /// - Stale, expired and exhausted jobs become DEAD.
-/// - If a job is not due for a long time, its event becomes NEW again, so that a new message is sent then.
+/// - If a job is not due for a long time, it gets a new message then.
 ///
 /// Do not call this function inside a longer transaction. The database's `now()` stays at the start of that transaction, so due
 /// times and leases would be computed from a time in the past.
@@ -282,12 +283,12 @@ pub async fn standing(db: impl PgExecutor<'_>, claim: &Claim) -> Result<Standing
     let is_paused = sqlx::query_scalar!(
         r#"
         -- claim::standing
-        select exists (select from tailcar_outbox.lane where lane.destination = job.destination and paused_until > now())
+        select exists (select from tailcar_outbox.lane where lane.destination = outbox.destination and paused_until > now())
                or (enqueued_at + max_age <= now()) is true
                -- It parks no job that is claimed.
-               or group_name is not null and tailcar_outbox.tailcar_park_if_barred(job_id, destination, group_name)
+               or turn_group is not null and tailcar_outbox.tailcar_park_if_barred(job_id, destination, turn_group)
                    as "is_paused!"
-          from tailcar_outbox.job
+          from tailcar_outbox.outbox
          where job_id = $1 and claimed_by = $2
         "#,
         claim.job_id.as_str(),
@@ -348,7 +349,8 @@ pub(crate) async fn claim_new(
     .fetch_all(db)
     .fault_point("claim::claim_new")
     .await?;
-    let mut won: HashMap<String, Row> = rows.into_iter().map(|row| (row.job_id.clone(), row)).collect();
+    let mut won: HashMap<String, Row> =
+        rows.into_iter().filter_map(|row| Some((row.job_id.clone()?, row))).collect();
     let answer = |asked| Some(won.remove(if_first_generation(asked)?)?.answered(asked));
     asked.iter().map(answer).map(Option::transpose).collect()
 }

@@ -13,12 +13,17 @@ use crate::handler::stop::Stop;
 use crate::job::values::milliseconds;
 use crate::job::{JobId, Part, WindowRef};
 
-/// One row of a claim statement's result. The columns from `claimed_by` on are null unless the job was claimed or made DEAD.
-#[derive(Default)]
+/// One row of a claim statement's result, which is of the SQL type `tailcar_answer`. Most columns are null unless the job was claimed.
 pub(crate) struct Row {
-    pub job_id: String,
+    pub job_id: Option<String>,
     pub answer: String,
     pub wait_ms: Option<i64>,
+    #[cfg_attr(not(feature = "worker"), expect(dead_code))]
+    pub send_round: Option<i32>,
+    #[cfg_attr(not(feature = "worker"), expect(dead_code))]
+    pub send_at: Option<DateTime<Utc>>,
+    #[cfg_attr(not(feature = "worker"), expect(dead_code))]
+    pub sequence: Option<i64>,
     pub claimed_by: Option<Uuid>,
     pub attempt_count: Option<i32>,
     pub blocked_count: Option<i32>,
@@ -27,6 +32,7 @@ pub(crate) struct Row {
     pub workflow_generation: Option<i32>,
     pub job_type: Option<String>,
     pub payload: Option<String>,
+    pub unset_fields: Option<String>,
     pub artifact_key: Option<String>,
     pub artifact_offset: Option<i64>,
     pub artifact_length: Option<i64>,
@@ -47,8 +53,15 @@ pub(crate) struct Row {
 }
 
 impl Row {
+    pub(crate) fn job_ref(&self) -> Result<JobRef, Error> {
+        let job_id = self.job_id.as_deref().and_then(|job_id| job_id.parse().ok());
+        let (job_id, redrive_generation) = job_id.zip(self.redrive_generation).ok_or_else(unreadable)?;
+        Ok(JobRef { job_id, redrive_generation })
+    }
+
     pub(crate) fn claimed(self) -> Result<ClaimedJob, Error> {
-        self.job_id.parse().ok().and_then(|job_id| self.job(&job_id)).ok_or_else(unreadable)
+        let asked = self.job_ref()?;
+        self.job(&asked.job_id).ok_or_else(unreadable)
     }
 
     pub(super) fn answered(self, asked: &JobRef) -> Result<Answered, Error> {
@@ -109,6 +122,7 @@ impl Row {
             claim,
             job_type: self.job_type?,
             payload: self.payload?,
+            unset_fields: self.unset_fields,
             artifact,
             window,
             max_attempts: self.max_attempts?,
@@ -119,7 +133,7 @@ impl Row {
     }
 }
 
-/// The error for a row that cannot be read. It means that `tailcar_claim_jobs` and this module disagree, which is a bug.
-fn unreadable() -> Error {
+/// The error for a row that cannot be read. It means that the SQL and this module disagree, which is a bug.
+pub(crate) fn unreadable() -> Error {
     Error::Database(sqlx::Error::Decode("the claim statement returned a result without a job".into()))
 }

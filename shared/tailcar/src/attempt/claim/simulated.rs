@@ -38,6 +38,7 @@ impl ClaimedJob {
             claim,
             job_type: row.job_type.to_owned(),
             payload: row.payload.get().to_owned(),
+            unset_fields: None,
             artifact: row.artifact.cloned(),
             window: row.window.cloned(),
             max_attempts: row.max_attempts,

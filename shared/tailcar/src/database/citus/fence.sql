@@ -3,10 +3,12 @@
 -- Citus chooses two-phase commit when it begins to copy rows into one of its tables, even if none follows. Such a copy
 -- reaches no shard, so one table on the coordinator serves every node, wherever shards move and whichever node is down.
 with fenced (relation, events) as (values
-    -- Each new job has an event, so this covers enqueuing as well as publishing.
-    ('outbox_event', 'insert'),
-    -- Completing and cancelling. Turns and notes change only together with one of these two.
-    ('job', 'update of status'),
+    -- Enqueuing, publishing, completing, cancelling and rescheduling. Turns and notes change only together with one of these.
+    ('job', 'insert'),
+    ('integration_event', 'insert'),
+    ('job_success', 'insert'),
+    ('job_death', 'insert or update or delete'),
+    ('outbox', 'update of enqueued_at'),
     ('artifact', 'update of state'),
     ('collection_window', 'insert or update')
 ), fence (oid) as (

@@ -7,9 +7,9 @@ declare
     last_round   constant integer := 100;
     relations    regclass[] := array(
         select oid from pg_class
-         where relnamespace in (former_schema, to_regnamespace('tailcar_outbox')) and relname = any(outbox_tables)
+         where oid = any(outbox_tables)
          -- The most common order, which begins with the views that lead to an outbox in another schema.
-         order by relkind <> 'v', array_position('{tailcar_limit, tailcar_job_type, job, outbox_event}', relname), relname);
+         order by relkind <> 'v', array_position('{tailcar_limit, tailcar_job_type, job, outbox_event, outbox}', relname), relname);
     relation     regclass;
 begin
     for round in 1..last_round loop

@@ -26,6 +26,12 @@ impl Script {
         Self { parts: vec![citus::check(), include_str!("owner.sql").to_owned()] }
     }
 
+    /// Lets the upgrade convert any number of jobs, although writers have to wait for that.
+    pub fn however_long(mut self) -> Self {
+        self.parts.push("set local tailcar.long_upgrade = on;".to_owned());
+        self
+    }
+
     /// Applies those of `migrations` that the database lacks, and installs this release's functions and triggers.
     pub fn upgrade(mut self, migrations: &[&Migration]) -> Self {
         let versions: Vec<String> =
@@ -83,7 +89,8 @@ impl Script {
         format!(
             include_str!("outline.sql"),
             manifest = MANIFEST,
-            tables = release::tables().join(" "),
+            former_tables = release::former_tables().join(" "),
+            later_tables = release::later_tables().join(" "),
             components = ["writer"].iter().chain(&COMPONENTS).copied().collect::<Vec<_>>().join(" "),
             parts = self.parts.join("\n"),
         )

@@ -28,7 +28,7 @@ begin
         select statement
           from (-- The views and functions that stood in for the real ones.
                 select 1, format('drop view %s', oid::regclass)
-                  from pg_class where relnamespace = 'tailcar_outbox'::regnamespace and relname = any(outbox_tables)
+                  from pg_class where relnamespace = 'tailcar_outbox'::regnamespace and relname = any(former_tables)
                 union all
                 select 2, format('drop function %s', oid::regprocedure)
                   from pg_proc where pronamespace = 'tailcar_outbox'::regnamespace and proname = any(names)
@@ -38,7 +38,7 @@ begin
                   from pg_proc where pronamespace = former_schema and proname = any(names)
                 union all
                 select 4, format('alter table %s set schema tailcar_outbox', oid::regclass)
-                  from pg_class where relnamespace = former_schema and relname = any(outbox_tables)
+                  from pg_class where relnamespace = former_schema and relname = any(former_tables)
                ) as steps (step, statement)
          order by step
     loop

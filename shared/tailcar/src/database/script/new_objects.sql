@@ -30,10 +30,37 @@ for renewal in
       from created
       join pg_proc as former
         on former.oid = any(retired) and former.proname = created.proname || '_retired'
-        or former.pronamespace = 'tailcar_outbox'::regnamespace and former.proname = 'tailcar_wait_in_outbox'
-           and created.proname in ('tailcar_park_if_barred', 'tailcar_may_bar', 'tailcar_lapse', 'tailcar_wait_for_release')
      cross join aclexplode(former.proacl)
      where grantee not in (0, former.proowner)
+loop
+    execute renewal;
+end loop;
+-- Up to 0.1.6, all of a job was in the table job, and a user could be given permissions on that in place of Tailcar's roles.
+for renewal in
+    with granted as (
+        select distinct grantee::regrole, privilege_type, is_whole
+          from (select relacl, true from pg_class where oid = 'job'::regclass
+                union all
+                select attacl, false from pg_attribute where attrelid = 'job'::regclass) as lists (acl, is_whole)
+         cross join aclexplode(acl)
+         where 'outbox'::regclass <> all(existing) and grantee not in (0, outbox_owner)
+           and pg_get_userbyid(grantee) not in (select tailcar_role(unnest(components)))
+    )
+    select format('grant %s on outbox, job_success, job_death, job_artifact, jobs, tailcar_job_detail, tailcar_messages to %s',
+                  privilege_type, grantee)
+      from granted
+     where is_whole and privilege_type in ('SELECT', 'UPDATE', 'DELETE')
+    union all
+    select format('grant execute on function %s to %s', oid::regprocedure, grantee)
+      from granted
+      join pg_proc on pronamespace = 'tailcar_outbox'::regnamespace and proname = any(case privilege_type
+               when 'INSERT' then '{tailcar_write_job_as_owner, tailcar_insert_jobs_as_owner}'
+               when 'UPDATE' then '{tailcar_claim_job, tailcar_claim_new, tailcar_exchange, tailcar_complete, tailcar_complete_or_fail,
+                                    tailcar_complete_unlocked, tailcar_end_attempt, tailcar_end_claims, tailcar_park_if_barred,
+                                    tailcar_store_messages, tailcar_due_messages, tailcar_mark_published, tailcar_postpone,
+                                    tailcar_revive}'
+               when 'DELETE' then '{tailcar_remove_jobs}'::name[]
+           end)
 loop
     execute renewal;
 end loop;

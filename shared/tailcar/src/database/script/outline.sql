@@ -7,11 +7,14 @@ declare
     -- This release's revision of the schema, and the signatures of its functions.
     manifest            constant jsonb := $manifest$
 {manifest}$manifest$;
-    outbox_tables       constant name[] := string_to_array('{tables}', ' ');
+    -- An outbox of 0.1 may be in a schema where a service's own table has one of the later names.
+    former_tables       constant name[] := string_to_array('{former_tables}', ' ');
+    later_tables        constant name[] := string_to_array('{later_tables}', ' ');
     -- Each has a role.
     components          constant text[] := string_to_array('{components}', ' ');
     -- The schema that had the outbox before this run, or null at a first installation.
     former_schema       regnamespace;
+    outbox_tables       regclass[];
     outbox_owner        regrole;
     -- False for a service that only enqueues, which may still migrate as long as there is nothing to do.
     acts_as_owner       boolean;

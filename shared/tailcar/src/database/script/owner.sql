@@ -9,6 +9,9 @@ begin
       from (select) as always
       left join pg_proc on proname = 'tailcar_insert_jobs'
       left join pg_class on relnamespace = pronamespace and relname = 'job';
+    outbox_tables := array(select oid from pg_class
+                            where relnamespace = former_schema and relname = any(former_tables)
+                               or relnamespace = to_regnamespace('tailcar_outbox') and relname = any(former_tables || later_tables));
     outbox_owner := coalesce(
         outbox_owner,
         (select nspowner from pg_namespace
@@ -21,8 +24,7 @@ begin
           from (select tableoid, oid, nspowner from pg_namespace
                  where nspname = 'tailcar_outbox' and not has_schema_privilege(outbox_owner, oid, 'create')
                 union all
-                select tableoid, oid, relowner from pg_class
-                 where relnamespace in (former_schema, to_regnamespace('tailcar_outbox')) and relname = any(outbox_tables)
+                select tableoid, oid, relowner from pg_class where oid = any(outbox_tables)
                 union all
                 -- Citus copies the fence's function from another node. Outside tailcar_outbox, the prefix may be a service's.
                 select tableoid, oid, proowner from pg_proc

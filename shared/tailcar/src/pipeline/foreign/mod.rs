@@ -32,7 +32,7 @@ use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 
 /// The version of the private protocol between the CLI and the library: the JSON description, and the messages of a worker's child
 /// processes. Both sides must have the same version, so raise it with each change, here and in the library's `_pipeline.py`.
-pub const PROTOCOL: u32 = 8;
+pub const PROTOCOL: u32 = 9;
 
 /// Delivers messages to handlers that are written in another language, when a pipeline runs locally for development. On AWS,
 /// Lambda does this by invoking each destination's consumer function.
@@ -81,6 +81,7 @@ struct DescribedSchedule {
     schedule: String,
     job_type: String,
     payload: Box<RawValue>,
+    unset_fields: Option<Value>,
     group: Option<String>,
     /// Whether the handler can see its tick. A Django task cannot, so the jobs of its missed ticks would all do the same.
     #[serde(default)]
@@ -170,14 +171,17 @@ fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pip
     let empty = Pipeline { event_queues, for_workers, ..Pipeline::new() };
     let mut pipeline =
         job_types.into_iter().fold(empty, |pipeline, each| with_type(pipeline, each, processes));
-    for DescribedSchedule { schedule, job_type: name, payload, group, sees_tick, place } in schedules {
+    for DescribedSchedule { schedule, job_type: name, payload, unset_fields, group, sees_tick, place } in
+        schedules
+    {
         let job_type = pipeline.job_types().into_iter().find(|known| known.name == name);
         let job_type = job_type.ok_or(format!("{place}: job type {name} has a schedule but no handler"))?;
         let Some(schedule) = pipeline.parsed(&schedule, place) else { continue };
         let payload: Value = payload::read(payload.get())?;
         let older_ticks = if sees_tick { OLDER_TICKS } else { 1 };
         pipeline.periodic.add_with(job_type, schedule, older_ticks, move |_, key| {
-            group.iter().fold(JobRequest::untyped(&job_type, key, payload.clone()), JobRequest::group)
+            let job = JobRequest::untyped(&job_type, key, payload.clone()).unset_fields(unset_fields.clone());
+            group.iter().fold(job, JobRequest::group)
         });
     }
     for DescribedLimit { destination, rule, place } in limits {

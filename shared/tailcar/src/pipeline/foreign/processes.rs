@@ -54,6 +54,8 @@ pub struct Assignment {
     token: String,
     /// The payload stays JSON text, so that no number in it is rounded on the way.
     payload: String,
+    /// The fields that were not set in the payload's models, as JSON text that only the child's library understands.
+    unset_fields: Option<String>,
     key: Option<String>,
     group: Option<String>,
     attempt: i32,
@@ -113,6 +115,7 @@ impl Assignment {
             job_id: job.id().to_string(),
             token: claimed.claim.claimed_by().to_string(),
             payload: claimed.payload.clone(),
+            unset_fields: claimed.unset_fields.clone(),
             key: job.key().map(str::to_owned),
             group: job.group().map(str::to_owned),
             attempt: job.attempt(),

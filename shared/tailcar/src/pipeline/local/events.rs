@@ -48,7 +48,7 @@ async fn newest_unsent(db: &PgPool, queues: &[String], seen: &[String]) -> Resul
         r#"
         -- local::unsent_events
         select event_id as id, destination as queue, case when event_id <> all($2) then body end as body
-          from tailcar_outbox.outbox_event
+          from tailcar_outbox.integration_event
          where status = 'NEW' and destination = any($1)
          order by sequence desc
          limit $3

@@ -1,9 +1,9 @@
 //! Decides what happens to a job whose message reached a dead-letter queue.
 //!
 //! Such a message does not mean that anything is wrong with its job. Usually throttling, a database outage or a broken consumer
-//! has brought it there. So the job's row is not changed, and the job is *returned* to the outbox instead:
+//! has brought it there. So the job's state is not changed, and the job is *returned* to the outbox instead:
 //!
-//! - The job's event, the outbox row from which its message is sent, becomes NEW (unsent) again. The old message may be deleted.
+//! - The job gets a new message, so the old one may be deleted.
 //! - A job that is only waiting for its time or for the end of a pause gets its next message when it is due. For any other job,
 //!   each return doubles the wait, so a consumer that is broken for days costs next to nothing.
 //! - The statement compares the message's generation with the job's. That counter rises with each redrive, so a redrive that
@@ -37,10 +37,6 @@ words! {
         /// The message's generation, a counter that rises with each redrive of the job, is higher than the one in the job's row.
         #[error("the job has not been redriven that many times")]
         FutureGeneration = "FUTURE_GENERATION",
-        /// The outbox row from which the job's message is sent is missing. So no new message could be sent if this one were
-        /// deleted.
-        #[error("the job has no event for its generation")]
-        NoEvent = "NO_EVENT",
     }
 }
 
@@ -60,7 +56,7 @@ pub enum Decision {
         /// The time until the job's lease ends, or `None` if only a row lock was in the way.
         wait: Option<Duration>,
     },
-    /// The job is unfinished, and its outbox event has been reset to NEW, so the job gets another message. Delete this one.
+    /// The job is unfinished, and gets another message. Delete this one.
     Returned,
 }
 

@@ -5,63 +5,47 @@
 with asked as (
     select job_id, generation, position
       from unnest($2::text[], $3::integer[]) with ordinality as a (job_id, generation, position)
-), locked as (
-    select job_id, destination, status, redrive_generation, next_attempt_at, lease_until,
-           tailcar_outbox.tailcar_event_id(job_type, job_id, redrive_generation) as event_id
-      from tailcar_outbox.job
-     where job_id in (select job_id from asked)
-     order by job_id
-       for update skip locked
-), event as (
-    select e.event_id,
-           case
-               -- The job or its destination only waits: nothing is broken. A pause holds the event back by itself.
-               when greatest(locked.next_attempt_at, lane.paused_until) > coalesce(e.published_at, now())
-               then greatest(locked.next_attempt_at, now())
-               else now() + make_interval(secs => least($4 * power(2, least(coalesce(e.return_count, 0), 30)), $5))
-           end as due
-      from tailcar_outbox.outbox_event e
-      join locked using (event_id)
-      left join tailcar_outbox.lane on lane.destination = $1
-     where locked.destination = $1
-       and locked.status in ('PENDING', 'CLAIMED', 'RETRY')
-       and (locked.lease_until is null or locked.lease_until <= now())
-       and (e.job_id, e.redrive_generation) in (select job_id, generation from asked)
-     order by e.event_id
-       for update of e skip locked
 ), returned as (
-    -- Also raises the round of an event that is already NEW, so that a relay frozen since it sent this message
-    -- cannot mark it.
-    update tailcar_outbox.outbox_event e
-       set status          = 'NEW',
-           send_round      = e.send_round + 1,
-           return_count    = coalesce(e.return_count, 0) + 1,
-           published_at    = null,
-           attempt_count   = 0,
-           next_attempt_at = event.due,
-           dead_reason     = null,
-           last_error      = 'its message reached the dead-letter queue'
-      from event
-     where e.event_id = event.event_id
-    returning e.job_id
+    -- It raises the round of a row that is unsent too, so that a relay which has been frozen since it sent this message cannot
+    -- mark it.
+    update tailcar_outbox.outbox
+       set send_at       = case
+               when is_parked then null
+               -- The job or its destination only waits: nothing is broken. A pause holds the message back by itself.
+               when greatest(next_attempt_at, (select paused_until from tailcar_outbox.lane where destination = $1))
+                    > coalesce(sent_at, now())
+               then greatest(next_attempt_at, now())
+               else now() + make_interval(secs => least($4 * power(2, least(return_count, 30)), $5))
+           end,
+           sent_at       = null,
+           hidden_until  = null,
+           send_round    = send_round + 1,
+           send_failures = 0,
+           send_error    = 'its message reached the dead-letter queue',
+           return_count  = return_count + 1
+     where ctid = any(array(select ctid
+                              from tailcar_outbox.outbox
+                             where job_id = any($2) and destination = $1 and (lease_until > now()) is not true
+                               and ((job_id, redrive_generation) in (select job_id, generation from asked)) is true
+                               for no key update skip locked))
+    returning job_id, redrive_generation
 )
 select case
+         when (asked.job_id, asked.generation) in (table returned) then 'RETURNED'
          -- An operator has deleted the message's job. Another job may have its id by now.
-         when (locked.job_id is null and not exists (select from tailcar_outbox.job where job.job_id = asked.job_id)
-               or locked.destination <> $1 or asked.generation > locked.redrive_generation)
+         when (job.destination = $1 and asked.generation <= job.redrive_generation) is not true
               and tailcar_outbox.tailcar_was_deleted(asked.job_id) then 'FINISHED'
-         when not exists (select from tailcar_outbox.job where job.job_id = asked.job_id) then 'UNKNOWN_JOB'
-         when locked.job_id is null then 'HELD'
-         when locked.destination <> $1 then 'WRONG_DESTINATION'
-         when asked.generation > locked.redrive_generation then 'FUTURE_GENERATION'
-         when asked.generation < locked.redrive_generation then 'SUPERSEDED'
-         when locked.status in ('SUCCEEDED', 'DEAD') then 'FINISHED'
-         when locked.lease_until > now() then 'HELD'
-         when exists (select from returned where returned.job_id = asked.job_id) then 'RETURNED'
-         when exists (select from tailcar_outbox.outbox_event e where e.event_id = locked.event_id) then 'HELD'
-         else 'NO_EVENT'
+         when job.destination is null then 'UNKNOWN_JOB'
+         when job.destination <> $1 then 'WRONG_DESTINATION'
+         when asked.generation > job.redrive_generation then 'FUTURE_GENERATION'
+         when asked.generation < job.redrive_generation then 'SUPERSEDED'
+         when job.finished_at is not null then 'FINISHED'
+         else 'HELD'
        end as "verdict!",
-       extract(epoch from locked.lease_until - now())::double precision as wait_seconds
+       extract(epoch from job.lease_until - now())::double precision as wait_seconds
   from asked
-  left join locked using (job_id)
+  left join lateral (select destination, redrive_generation, finished_at, lease_until
+                       from tailcar_outbox.tailcar_job_detail
+                      where job_id = asked.job_id
+                      limit 1) as job on true
  order by asked.position

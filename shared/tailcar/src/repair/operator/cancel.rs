@@ -44,7 +44,7 @@ async fn each(
                 where not $2
                union all
                select was, was not in ('succeeded', 'cancelled') and dead_reason is distinct from 'STALE'
-                 from tailcar_outbox.job, tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) as was
+                 from tailcar_outbox.tailcar_job_detail, tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) as was
                 where $2 and job_id = id and job_type <> 'tailcar-event'
                ) as answer on true
         "#,

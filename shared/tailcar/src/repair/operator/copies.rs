@@ -70,7 +70,7 @@ pub(super) async fn duplicates(
         ), linked (job_id, created_at, other) as (
             select job_id, created_at, link.other
               from link
-              join tailcar_outbox.job on job_id = link.one
+              join tailcar_outbox.tailcar_job_detail on job_id = link.one
              where coalesce(job_id = any($1), status = 'DEAD' and dismissed_at is null)
             union
             select job_id, created_at, link.other from linked join link on link.one = linked.other where link.other <> job_id
@@ -80,7 +80,7 @@ pub(super) async fn duplicates(
                case when status is not null then tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) end as state
           from linked
           left join copied on copy_id = linked.other
-          left join tailcar_outbox.job on job.job_id = linked.other
+          left join tailcar_outbox.tailcar_job_detail as job on job.job_id = linked.other
          where acted_at > linked.created_at
             or (status <> 'DEAD' and coalesce(finished_at, 'infinity') > linked.created_at)
          order by acted_at desc, linked.job_id

@@ -61,16 +61,10 @@ async fn mark(
         -- dismiss::mark
         with picked as (
             select job_id, status, dismissed_at
-              from tailcar_outbox.job
+              from tailcar_outbox.tailcar_job_detail
              where job_id = any($1)
         ), marked as (
-            update tailcar_outbox.job
-               set dismissed_at = clock_timestamp()
-              from picked
-             where job.job_id = picked.job_id
-               and picked.status = 'DEAD'
-               and picked.dismissed_at is null
-               and not $2
+            update tailcar_outbox.job_death set dismissed_at = clock_timestamp() where job_id = any($1) and dismissed_at is null and not $2
         )
         select asked.job_id as "job_id!", picked.status as "status?", picked.dismissed_at as "dismissed_at?"
           from unnest($1) as asked (job_id)

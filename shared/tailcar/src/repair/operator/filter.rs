@@ -68,13 +68,13 @@ impl Filter {
             r#"
             -- filter::dead_jobs
             select job_id
-              from tailcar_outbox.job
+              from tailcar_outbox.job_death
              where dead_reason <> 'STALE'
                and dismissed_at is null
                and ($1::text is null or dead_reason in ($1, upper($1 collate "C")))
                and ($2::text is null or job_type = $2)
                and ($3::text is null or destination = $3)
-               and ($9::text is null or nullif(group_name, '') = $9)
+               and ($9::text is null or turn_group = $9)
                and ($4::double precision is null or finished_at <= now() - make_interval(secs => $4))
                and ($5::double precision is null or finished_at >= now() - make_interval(secs => $5))
                and ($6::text is null or tailcar_outbox.tailcar_cause(destination, dead_reason, last_error) = $6)
@@ -117,20 +117,15 @@ impl Filter {
             r#"
             -- filter::waiting_jobs
             select job_id
-              from tailcar_outbox.job
-             where finished_at is null
-               and enqueued_at > case when $1 = 'scheduled' then now() else '-infinity' end
+              from tailcar_outbox.outbox
+             where enqueued_at > case when $1 = 'scheduled' then now() else '-infinity' end
                and enqueued_at <= case when $1 = 'scheduled' then 'infinity' else now() end
-               and ($1::text is null or tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) = $1)
+               and ($1::text is null or tailcar_outbox.tailcar_state(status, enqueued_at, null, null) = $1)
                and ($2::text is null or job_type = $2)
                and ($3::text is null or destination = $3)
-               and ($7::text is null or nullif(group_name, '') = $7)
-               and (not $4
-                    or coalesce(ready_at, next_attempt_at) > now()
-                    or (select event.next_attempt_at > now() and ready_at is null
-                          from tailcar_outbox.outbox_event as event
-                         where event_id = tailcar_outbox.tailcar_event_id(job.job_type, job.job_id, job.redrive_generation)))
-               and ($6::bigint is null
+               and ($7::text is null or turn_group = $7)
+               and (not $4 or greatest(next_attempt_at, send_at, hidden_until) > now())
+           and ($6::bigint is null
                     or greatest(created_at, case when $4 then last_requeued_at end)
                        <= (select acted_at from tailcar_outbox.operator_action where action_id = $6))
              order by destination, enqueued_at

@@ -57,13 +57,13 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
         ), copies as (
             select action_id, acted_at, result #>> '{created, 0}' as copy_id,
                    (select tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at)
-                      from tailcar_outbox.job
+                      from tailcar_outbox.tailcar_job_detail
                      where job_id = result #>> '{created, 0}') as state
               from tailcar_outbox.operator_action
              where result @> jsonb_build_object('copied', jsonb_build_array($1)) and not dry_run
         ), failure_jobs as (
             select job_id, created_at, tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) as state
-              from tailcar_outbox.job
+              from tailcar_outbox.tailcar_job_detail
              where job_key = 'failure:' || $1 and death is not null
         )
         select json_build_object(
@@ -82,10 +82,16 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
                    'failures', (select coalesce(json_agg(f order by f.redrive_generation, f.attempt), '[]')
                                   from tailcar_outbox.job_failure f
                                  where f.job_id = job.job_id),
-                   'events', (select coalesce(json_agg(to_jsonb(e) || jsonb_build_object('body', left(e.body, 10000))
-                                                       order by e.redrive_generation, e.sequence), '[]')
-                                from tailcar_outbox.outbox_event e
-                               where e.event_id = any(tailcar_outbox.tailcar_event_ids(job.job_type, job.job_id, job.redrive_generation))),
+                   'events', case when job_type = 'tailcar-event'
+                                  then (select jsonb_agg(to_jsonb(e) || jsonb_build_object('body', left(e.body, 10000)))
+                                          from tailcar_outbox.integration_event e
+                                         where e.event_id = job.job_id)
+                                  when message_status is null then '[]'
+                                  else jsonb_build_array(jsonb_build_object(
+                                           'event_id', tailcar_outbox.tailcar_event_id(job_type, job_id, redrive_generation),
+                                           'redrive_generation', redrive_generation, 'status', message_status,
+                                           'next_attempt_at', send_at, 'published_at', sent_at, 'last_error', send_error))
+                             end,
                    'copies', (select coalesce(json_agg(json_build_object('job_id', copy_id, 'state', coalesce(state, 'removed'))
                                                        order by action_id), '[]')
                                 from copies
@@ -97,7 +103,7 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
                    'actions', (select coalesce(json_agg(a order by a.action_id), '[]')
                                  from (select * from acted order by action_id desc limit 20) a)
                )::text as "found!"
-          from tailcar_outbox.job
+          from tailcar_outbox.tailcar_job_detail as job
          where job_id = $1
         "#,
         job_id.as_str(),

@@ -28,7 +28,7 @@ pub(super) async fn add_predecessors(
         -- key_order::add_predecessors
         with dead as (
             select event_id, destination, ordering_key, sequence, event_id in (select unnest($1::text[])) as is_selected
-              from tailcar_outbox.outbox_event
+              from tailcar_outbox.integration_event
              where dead_reason is not null
                and ordering_key is not null
                and destination = any(array(select distinct destination
@@ -39,7 +39,7 @@ pub(super) async fn add_predecessors(
               from (select *, max(sequence) filter (where is_selected) over (partition by destination, ordering_key) as last
                       from dead) as event
              where is_selected
-                or sequence < last and (select dismissed_at is null from tailcar_outbox.job where job_id = event_id)
+                or sequence < last and (select dismissed_at is null from tailcar_outbox.job_death where job_id = event_id)
         )
         select event_id as "event_id!"
           from needed

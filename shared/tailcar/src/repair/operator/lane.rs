@@ -87,28 +87,20 @@ pub async fn resume(db: impl PgExecutor<'_>, order: &LaneOrder) -> Result<Report
              where destination = $1 and paused_until > now()
             returning destination
         ), oldest as (
-            select tailcar_outbox.tailcar_event_id(job_type, job_id, redrive_generation) as id,
-                   greatest(next_attempt_at, lease_until, now()) as due
-              from tailcar_outbox.job
-             where destination = (select destination from resumed)
-               and finished_at is null
-               and enqueued_at <= now()
-               and job_type <> 'tailcar-event'
+            select job_id
+              from tailcar_outbox.outbox
+             where destination = (select destination from resumed) and enqueued_at <= now()
              order by enqueued_at
              limit $4
-        ), hidden as (
-            select id, due
-              from oldest
-             cross join lateral (select from tailcar_outbox.outbox_event
-                                  where event_id = id
-                                    and dead_reason is null
-                                    and (published_at is not null or next_attempt_at > due)
-                                    for no key update skip locked) as event
         ), sent_again as (
-            update tailcar_outbox.outbox_event
-               set status = 'NEW', send_round = send_round + 1, published_at = null, attempt_count = 0, next_attempt_at = due
-              from hidden
-             where event_id = id
+            update tailcar_outbox.outbox
+               set send_at = greatest(next_attempt_at, now()),
+                   (sent_at, hidden_until, send_round, send_failures) = (null, null, send_round + 1, 0)
+             where ctid = any(array(select ctid
+                                      from tailcar_outbox.outbox
+                                     where job_id = any(array(table oldest)) and (lease_until > now()) is not true
+                                       and (sent_at is not null or greatest(send_at, hidden_until) > greatest(next_attempt_at, now()))
+                                       for no key update skip locked))
         )
         insert into tailcar_outbox.operator_action (action, who, why, dry_run, selection, result)
         values ('RESUME', $2, $3, false, jsonb_build_object('destination', $1),

@@ -1,8 +1,8 @@
 //! Runs DEAD jobs again when an operator asks for it.
 //!
 //! A redrive raises the job's counter `redrive_generation`. Each message carries that counter, so the job's older messages are
-//! ignored wherever they still are. The redrive writes a new outbox event from the job's row, never from an old message. The
-//! jobs, their events and the row in the audit log commit in one transaction. A *stale* job, whose input has been replaced since
+//! ignored wherever they still are. The new message is built from the job's row, never from an old message. The
+//! jobs and the row in the audit log commit in one transaction. A *stale* job, whose input has been replaced since
 //! it was enqueued, is refused, because it could only die as STALE again.
 
 use sqlx::{PgConnection, PgPool};
@@ -11,14 +11,14 @@ use super::order::{JobOutcome, Order, OrderReport, carry_out};
 use super::wire::{Action, Entry, Outcome};
 use crate::Error;
 use crate::fault::FaultPoint;
-use crate::job::{JobStatus, message};
+use crate::job::JobStatus;
 
 /// What happened to one job when an operator asked to redrive it, that is, to run it again after it has died.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Redriven {
     /// The job is PENDING again, or would be if this were no dry run.
     Pending {
-        /// The id of the outbox event from which the job's new message will be sent.
+        /// The id of the job's new message.
         event_id: String,
     },
     /// The job was refused, because the data that it was enqueued for has changed. It is DEAD(`STALE`) now, if it was not before.
@@ -51,7 +51,7 @@ impl JobOutcome for Redriven {
 /// Makes the DEAD jobs that `order` selects run again. Their new messages are sent at `rate` per second, or all at once if `rate`
 /// is `None`.
 ///
-/// All jobs are PENDING at once; `rate` only spreads the times at which their outbox events are due to be sent.
+/// All jobs are PENDING at once; `rate` only spreads the times at which their messages are due to be sent.
 ///
 /// # Errors
 ///
@@ -65,24 +65,17 @@ pub async fn redrive(db: &PgPool, order: &Order, rate: Option<f64>) -> Result<Or
     carry_out(db, Action::Redrive, order, change).await
 }
 
-/// Runs `redrive.sql`, which makes the DEAD jobs PENDING and gives each an outbox event to send, `spacing_seconds` apart. That
-/// statement builds the bodies of the new messages itself, with the same bytes as `crate::job::Message`.
+/// Runs `redrive.sql`, which makes the DEAD jobs PENDING with messages that are due `spacing_seconds` apart.
 async fn move_jobs(
     tx: &mut PgConnection,
     job_ids: &[String],
     spacing_seconds: f64,
     dry_run: bool,
 ) -> Result<Vec<(String, Redriven)>, Error> {
-    let rows = sqlx::query_file!(
-        "src/repair/operator/redrive.sql",
-        job_ids,
-        dry_run,
-        i64::from(message::VERSION),
-        spacing_seconds
-    )
-    .fetch_all(tx)
-    .fault_point("redrive::move_jobs")
-    .await?;
+    let rows = sqlx::query_file!("src/repair/operator/redrive.sql", job_ids, dry_run, spacing_seconds)
+        .fetch_all(tx)
+        .fault_point("redrive::move_jobs")
+        .await?;
     let outcome = |status: Option<String>, event_id: Option<String>| match (status, event_id) {
         (_, Some(event_id)) => Redriven::Pending { event_id },
         (None, _) => Redriven::Missing,

@@ -53,29 +53,28 @@ async fn wake(
         with picked as (
             select job_id, tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) as state,
                    finished_at is null and (lease_until is null or lease_until <= now()) as waits
-              from tailcar_outbox.job
+              from tailcar_outbox.tailcar_job_detail
              where job_id = any($1)
         ), due as (
-            update tailcar_outbox.job
+            update tailcar_outbox.outbox
                set next_attempt_at  = least(next_attempt_at, now()),
                    enqueued_at      = least(enqueued_at, now()),
-                   last_requeued_at = now()
-             where job_id = any(array(select job_id from picked where waits and not $2))
-            returning tailcar_outbox.tailcar_event_id(job_type, job_id, redrive_generation) as event_id
-        ), sent_again as (
-            update tailcar_outbox.outbox_event
-               set status          = 'NEW',
-                   send_round      = send_round + 1,
-                   published_at    = null,
-                   attempt_count   = 0,
-                   next_attempt_at = now(),
-                   created_at      = least(created_at, now())
-             where event_id = any(array(select event_id from due))
-               and dead_reason is null
+                   last_requeued_at = now(),
+                   send_at          = case when not is_parked and job_type <> 'tailcar-event' then now() end,
+                   (sent_at, hidden_until, send_round, send_failures) = (null, null, send_round + 1, 0)
+             where job_id = any($1) and (lease_until > now()) is not true and not $2
+            returning job_id
+        ), of_events as (
+            update tailcar_outbox.integration_event
+               set (send_round, attempt_count, next_attempt_at) = (send_round + 1, 0, now())
+             where event_id = any(array(table due)) and published_at is null and dead_reason is null
         )
-        select asked.job_id as "job_id!", picked.state as "state?", picked.waits is true as "waits!"
+        -- A job that was claimed while this statement waited for its row is running.
+        select asked.job_id as "job_id!", case when waits and not $2 and not is_woken then 'running' else state end as "state?",
+               (waits and ($2 or is_woken)) is true as "waits!"
           from unnest($1) as asked (job_id)
           left join picked using (job_id)
+         cross join lateral (select asked.job_id in (table due)) as changed (is_woken)
          order by asked.job_id
         "#,
         job_ids,

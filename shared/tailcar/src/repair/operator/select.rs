@@ -98,25 +98,31 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
 /// those that are not DEAD, are STALE (their input was replaced) or were dismissed. With `preview`, they are the jobs that were
 /// redriven, dismissed or cancelled after that dry run.
 ///
-/// A separate statement changes the jobs. If one statement did both, PostgreSQL would check the constraints against the version
-/// of the row from before the lock, and fail if another transaction had changed the job meanwhile.
+/// Only the holder of this lock can change a dead job, so what a later statement reads about one stays true.
 async fn lock(
     tx: &mut PgConnection,
     job_ids: &[String],
     must_await_operator: bool,
     preview: Option<&Preview>,
 ) -> Result<Vec<String>, Error> {
-    let locked = sqlx::query_scalar!(
+    let lock = sqlx::query!(
         r#"
         -- select::lock
-        select job_id
-          from tailcar_outbox.job
+        select from tailcar_outbox.job where job_id = any($1) order by job_id for update
+        "#,
+        job_ids,
+    );
+    lock.execute(&mut *tx).fault_point("select::lock").await?;
+    let locked = sqlx::query_scalar!(
+        r#"
+        -- select::qualifying
+        select job_id as "job_id!"
+          from tailcar_outbox.tailcar_job_detail
          where job_id = any($1)
            and (not $2 or (dead_reason <> 'STALE' and dismissed_at is null))
            and ($3::timestamptz is null
                 or (finished_at <= $3 and (dismissed_at is null or dismissed_at = ($4::jsonb ->> job_id)::timestamptz)))
          order by job_id
-           for update
         "#,
         job_ids,
         must_await_operator,
@@ -124,7 +130,7 @@ async fn lock(
         preview.and_then(|preview| preview.dismissed.as_ref()),
     )
     .fetch_all(tx)
-    .fault_point("select::lock")
+    .fault_point("select::qualifying")
     .await?;
     Ok(locked)
 }
@@ -150,7 +156,7 @@ async fn dismissed(tx: &mut PgConnection, job_ids: &[String]) -> Result<Option<V
         r#"
         -- select::dismissed
         select jsonb_object_agg(job_id, dismissed_at) filter (where dismissed_at is not null)
-          from tailcar_outbox.job
+          from tailcar_outbox.job_death
          where job_id = any($1)
         "#,
         job_ids,

@@ -25,7 +25,7 @@ pub(super) async fn jobs(db: impl PgExecutor<'_>, filter: &Filter) -> Result<Vec
         r#"
         -- unrepeatable::jobs
         select job_id, job_type, has_used_only_attempt as "has_used_only_attempt!"
-          from tailcar_outbox.job,
+          from tailcar_outbox.job_death,
                lateral (select attempt_count > 0
                                and (max_attempts = 1
                                     or job_type in (select job_type from tailcar_outbox.tailcar_job_type where max_attempts = 1)))

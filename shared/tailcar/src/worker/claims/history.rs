@@ -42,15 +42,10 @@ pub(super) async fn read(db: &mut PgConnection, asked: &[JobRef]) -> Result<Vec<
     let rows = sqlx::query!(
         r#"
         -- history::read
-        select (extract(epoch from lease_until - now()) * 1000)::bigint as lease_ms, job_type as "job_type?",
-               case when lease_until <= now() then tailcar_outbox.tailcar_was_locked(id) end as was_locked,
-               max_attempts - attempt_count as attempts_left, payload_bytes,
-               tailcar_outbox.tailcar_crashes(id, generation, attempt_count) as crashes
+        select (extract(epoch from lease_left) * 1000)::bigint as lease_ms, type_name as job_type, was_locked, attempts_left,
+               large_bytes as payload_bytes, crashes
           from unnest($1::text[], $2::integer[]) with ordinality as asked (id, generation, position)
-          left join lateral (select job_type, lease_until, max_attempts, attempt_count, payload_bytes
-                               from tailcar_outbox.job
-                              where job_id = id and redrive_generation = generation and finished_at is null
-                              limit 1) as job on true
+         cross join tailcar_outbox.tailcar_history(id, generation)
          order by position
         "#,
         &job_ids as &[&str],
@@ -78,10 +73,10 @@ pub(super) async fn blame(db: &mut PgConnection, culprit: &JobRef) -> Result<(),
     sqlx::query!(
         r#"
         -- history::blame
-        update tailcar_outbox.job
+        update tailcar_outbox.job_death
            set last_error = $3
          where job_id = (select job_id
-                           from tailcar_outbox.job
+                           from tailcar_outbox.job_death
                           where job_id = $1 and redrive_generation = $2 and dead_reason in ('ATTEMPTS_EXHAUSTED', 'EXPIRED')
                             for no key update skip locked)
         "#,

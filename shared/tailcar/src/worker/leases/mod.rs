@@ -76,7 +76,7 @@ async fn renew_unless_locked(
         r#"
         -- leases::renew
         select tailcar_outbox.tailcar_renew(array[$1], array[$2::uuid], $3, $3) as "claimed_by!"
-          from (select from tailcar_outbox.job where job_id = $1 for no key update skip locked) as locked
+          from (select from tailcar_outbox.outbox where job_id = $1 for no key update skip locked) as locked
         "#,
         claim.job_id().as_str(),
         claim.claimed_by(),

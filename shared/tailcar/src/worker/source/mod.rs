@@ -1,15 +1,14 @@
 //! Where a worker gets its messages: from the outbox table itself, or from the SQS queue of a deployed AWS stack.
 //!
 //! A destination's loop uses both through the trait `Source`. The module `outbox` implements it with the SQL statement in
-//! `exchange`, which completes finished jobs and fetches the next ones. `poller` wakes that source when there is work, and
-//! `reorder` moves locked and crashed jobs within it. The module `sqs` implements the trait with long polls.
+//! `exchange`, which completes finished jobs and fetches the next ones. `poller` wakes that source when there is work. The module
+//! `sqs` implements the trait with long polls.
 //!
 //! To *settle* a message is to delete it, or to hide it until its job is due again.
 
 pub mod exchange;
 mod outbox;
 mod poller;
-mod reorder;
 #[cfg(feature = "lambda")]
 mod sqs;
 

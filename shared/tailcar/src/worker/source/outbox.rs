@@ -3,10 +3,10 @@
 //! An *exchange* is the statement that completes finished jobs and claims new ones. PostgreSQL runs a statement on one core, so
 //! in a backlog a destination splits a large exchange in two, if the worker has connections to spare.
 //!
-//! Each read of events begins at a cursor, where the last one ended. A read from the start could be slow: while an old snapshot
-//! is open, the index keeps the entries of all finished events. But a slow writer may commit an event at a position that the
-//! cursor has passed. So once there is no backlog, each read also covers the few seconds before the cursor, and the `poller`
-//! searches for older events.
+//! Each read begins at a cursor, where the last one ended. A read from the start could be slow: while an old snapshot is open, the
+//! index keeps the entries of all finished jobs. But a job can become available at a position that the cursor has passed, because
+//! its writer was slow, its row was locked, or its worker has crashed. So once there is no backlog, each read also covers the few
+//! seconds before the cursor, and the `poller` searches for older jobs.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -18,7 +18,6 @@ use sqlx::{Connection, PgConnection};
 use tokio::time::{sleep, timeout};
 
 use super::exchange::{Content, Exchange};
-use super::reorder::Reorder;
 use super::{Done, Exchanged, Received, Room, Source};
 use crate::Error;
 use crate::attempt::answer::MessageAction;
@@ -26,6 +25,7 @@ use crate::attempt::claim::JobRef;
 use crate::consumer::delivery::Delivery;
 use crate::database::bounded_pool::{Kept, SPARE_TIME};
 use crate::fault::FaultPoint;
+use crate::job::{Backoff, event_id};
 use crate::process::Failed;
 use crate::relay::admission::Gate;
 use crate::relay::outbox::{Cursor, EventKey};
@@ -48,20 +48,25 @@ const CHORE_DELAY: Duration = Duration::from_millis(100);
 /// limits allow to run. It has to go on even then, or retries and scheduled jobs that become due meanwhile would lose their place
 /// in line.
 const ADMISSION_SPACING: Duration = Duration::from_secs(1);
+/// The backoff of a job whose row another transaction has locked since it was taken. It grows with the number of takes.
+const LOCKED: Backoff = Backoff { base: Duration::from_secs(1), cap: Duration::from_secs(10) };
 /// Begins a transaction for the statement that completes and fetches jobs. If the worker freezes before its commit, the idle
 /// timeout ends the transaction and so frees its row locks.
 const BEGIN: &str =
     "begin isolation level read committed; set local idle_in_transaction_session_timeout = '10s'";
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(in crate::worker) struct Outbox {
     worker: Arc<Context>,
     destination: &'static str,
-    reorder: Reorder,
     gate: Gate,
     cursor: Option<Cursor>,
-    /// The messages that the next statement has to delete or hide. They are keyed by receipt, so that a later action for a
-    /// message replaces an earlier one.
-    unsettled: BTreeMap<String, MessageAction>,
+    /// Whether the last exchange has taken as many jobs as it asked for, so that more may be due. It is true before the first.
+    has_backlog: bool,
+    /// The jobs that the next statement has to hide. They are keyed by receipt, so that a later wait replaces an earlier one.
+    hidden: BTreeMap<String, Duration>,
+    /// Whether a job has ended since the last exchange, other than by being completed in one.
+    has_ended: bool,
     exchanged_at: Instant,
     /// The connection of the last exchange, in case the next one follows closely.
     connection: Option<Kept>,
@@ -74,10 +79,11 @@ impl Outbox {
         Self {
             worker: Arc::clone(worker),
             destination,
-            reorder: Reorder::new(destination, worker.leases.length),
             gate: Gate::default(),
             cursor: None,
-            unsettled: BTreeMap::new(),
+            has_backlog: true,
+            hidden: BTreeMap::new(),
+            has_ended: false,
             exchanged_at: Instant::now(),
             connection: None,
             has_failed: false,
@@ -86,15 +92,14 @@ impl Outbox {
     }
 
     async fn until_next_exchange(&self, room: Room) {
-        let spacing = match (room, self.unsettled.is_empty()) {
-            // A message waits to be deleted or hidden, which usually means that its job has ended. That job may have enqueued
-            // another, so the next fetch is due at once.
+        let spacing = match (room, self.hidden.is_empty() && !self.has_ended) {
+            // A job has ended. It may have enqueued another, so the next exchange is due at once.
             (Room::For(1..), false) => return,
             (Room::For(1..), true) => {
                 return drop(timeout(self.gate.wait(), self.worker.poller.until_due(self.destination)).await);
             }
             (Room::For(0), true) if !self.gate.has_work() => ADMISSION_SPACING,
-            (Room::Closed, is_settled) if is_settled || self.has_failed => Duration::MAX,
+            (Room::Closed, _) if self.hidden.is_empty() || self.has_failed => Duration::MAX,
             _ => CHORE_DELAY,
         };
         sleep(spacing.saturating_sub(self.exchanged_at.elapsed())).await;
@@ -104,7 +109,7 @@ impl Outbox {
     /// nothing, since it is the completions that make room for further jobs.
     fn should_split(&self, done: usize, room: Room) -> bool {
         done.min(room.size()) >= SPLIT_MIN
-            && self.reorder.has_backlog
+            && self.has_backlog
             && !self.gate.is_used()
             && !self.worker.leases.server.isolates
             && self.worker.statements.free() + usize::from(self.connection.is_some()) >= FREE_TO_SPLIT
@@ -170,17 +175,14 @@ impl Outbox {
         {
             asked.most = wanted;
         }
-        if room != Room::Closed && self.reorder.run(db).await? {
-            self.cursor = None;
-        }
-        // Under a rate limit the statement only fetches events, and claims no job. Some of their jobs may not have been counted
+        // Under a rate limit the statement only takes jobs, and claims none. Some of them may not have been counted
         // against the rate yet, and `gate.sift` below must first take those out.
         asked.may_claim = self.may_claim && !self.gate.has_rate();
         asked.after = self.next_position();
         let mut answer = asked.run(&mut *db).await?;
         self.cursor = answer.cursor.or(self.cursor);
         if wanted > 0 {
-            self.reorder.has_backlog = answer.events.len() == wanted;
+            self.has_backlog = answer.events.len() == wanted;
         }
         if answer.events.len() < wanted {
             self.hand_to_poller(&asked, !answer.events.is_empty());
@@ -200,13 +202,13 @@ impl Outbox {
             return None;
         };
         rescans.rewind(self.destination, cursor);
-        Some(if self.reorder.has_backlog { *cursor } else { cursor.with_overlap() })
+        Some(if self.has_backlog { *cursor } else { cursor.with_overlap() })
     }
 
     /// Marks the destination as idle, so that the poller wakes it when it has work again. Call it after a statement that has
     /// fetched all due events.
     fn hand_to_poller(&mut self, asked: &Exchange<'_>, has_taken: bool) {
-        let is_active = has_taken || !asked.done.is_empty() || !asked.settled.is_empty();
+        let is_active = has_taken || !asked.done.is_empty() || self.has_ended || !asked.hidden.is_empty();
         match self.gate.is_used() {
             // The destination has group or rate limits, and the jobs just completed may have made room for others. So it is not
             // marked as idle, and fetches again at once.
@@ -240,11 +242,11 @@ impl Source for Outbox {
             worker.poller.unwatch(self.destination);
             let mut asked = Exchange::new(self.destination, worker.leases.length);
             for Done { claim, receipt } in done {
-                self.unsettled.remove(receipt);
-                asked.done.push((claim, key(receipt)?));
+                self.hidden.remove(receipt);
+                asked.done.push(claim);
             }
-            for (receipt, action) in &self.unsettled {
-                asked.settled.push((key(receipt)?, action.wait()));
+            for (receipt, wait) in &self.hidden {
+                asked.hidden.push((key(receipt)?, *wait));
             }
             let exchanged = if self.should_split(done.len(), room) {
                 self.exchange_split(asked, room).await
@@ -254,7 +256,8 @@ impl Source for Outbox {
             self.exchanged_at = Instant::now();
             self.has_failed = exchanged.is_err();
             if !exchanged.as_ref().is_err_and(Error::is_transient) {
-                self.unsettled.clear();
+                self.hidden.clear();
+                self.has_ended = false;
             }
             Ok(exchanged?)
         })
@@ -265,40 +268,42 @@ impl Source for Outbox {
     }
 
     fn settle(&mut self, receipt: String, action: MessageAction) {
-        if action != MessageAction::Keep {
-            self.unsettled.insert(receipt, action);
+        if let Some(wait) = action.wait() {
+            self.hidden.insert(receipt, wait);
+        } else if action != MessageAction::Keep {
+            // The statement that ended the job, or asked for a new message, has left nothing to delete.
+            self.hidden.remove(&receipt);
+            self.has_ended = true;
         }
     }
 
     fn postpone_locked(&mut self, receipt: String, _: u32) {
-        let wait = self.reorder.record_lock(key(&receipt).map_or(0, |key| key.send_round));
-        self.settle(receipt, MessageAction::keep_for(wait));
+        let takes = key(&receipt).map_or(0, |key| key.send_round.unsigned_abs());
+        self.hidden.insert(receipt, LOCKED.delay(takes, 1.0));
     }
 
     fn close(mut self: Box<Self>) -> BoxFuture<'static, Result<(), Failed>> {
         Box::pin(async move {
-            if self.unsettled.is_empty() { Ok(()) } else { self.exchange(&[], Room::Closed).await.map(drop) }
+            if self.hidden.is_empty() { Ok(()) } else { self.exchange(&[], Room::Closed).await.map(drop) }
         })
     }
 }
 
-fn received((EventKey { event_id, send_round }, content): (EventKey, Content)) -> Received {
-    let receipt_handle = Some(format!("{send_round}:{event_id}"));
-    match content {
-        Content::Message(body) => {
-            Received { delivery: Delivery::new(event_id, receipt_handle, 1, &body), job: None }
-        }
+fn received((EventKey { event_id: job_id, send_round }, content): (EventKey, Content)) -> Received {
+    let message_id =
+        |job_type: &str, asked: &JobRef| event_id(job_type, &asked.job_id, asked.redrive_generation);
+    let (message_id, asked, job) = match content {
+        Content::Taken { job_type, asked } => (message_id(&job_type, &asked), asked, None),
         Content::Claimed(job) => {
-            let asked = Ok(JobRef {
+            let asked = JobRef {
                 job_id: job.claim.job_id().clone(),
                 redrive_generation: job.claim.redrive_generation(),
-            });
-            Received {
-                delivery: Delivery { message_id: event_id, receipt_handle, receives: 1, asked },
-                job: Some(*job),
-            }
+            };
+            (message_id(&job.job_type, &asked), asked, Some(*job))
         }
-    }
+    };
+    let receipt_handle = Some(format!("{send_round}:{job_id}"));
+    Received { delivery: Delivery { message_id, receipt_handle, receives: 1, asked: Ok(asked) }, job }
 }
 
 fn key(receipt: &str) -> Result<EventKey, Failed> {

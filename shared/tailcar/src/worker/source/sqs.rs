@@ -32,7 +32,6 @@ type Polled = Result<Vec<Delivery>, Failed>;
 
 pub(in crate::worker) struct Sqs {
     worker: Arc<Context>,
-    destination: &'static str,
     queue: Arc<Receiver>,
     /// The long poll of SQS that is in progress. At most one runs, and none while messages wait in `polled`.
     poll: JoinSet<Polled>,
@@ -46,7 +45,6 @@ impl Sqs {
         let (queue, (settler, actions)) = (Arc::new(queue), mpsc::unbounded());
         Self {
             worker: Arc::clone(worker),
-            destination,
             settling: tokio::spawn(settle_in_order(Arc::clone(&queue), destination, actions)),
             queue,
 
@@ -58,8 +56,7 @@ impl Sqs {
 
     async fn complete(&mut self, done: &[Done]) -> Result<Vec<Completion>, Failed> {
         let claims: Vec<_> = done.iter().map(|done| &done.claim).collect();
-        let complete =
-            async |db: &mut PgConnection| finish::complete_unlocked(db, self.destination, &claims).await;
+        let complete = async |db: &mut PgConnection| finish::complete_unlocked(db, &claims).await;
         let completions = self.worker.statements.run(complete).await?;
         for (done, _) in
             done.iter().zip(&completions).filter(|(_, completion)| **completion == Completion::Done)

@@ -1,2 +1,0 @@
--- Replaced by job_finished.
-drop index if exists job_retirable;

@@ -1,0 +1,13 @@
+-- Builds the row that a claim returns for a job. The planner inlines it, so it costs nothing.
+CREATE OR REPLACE FUNCTION tailcar_answer_of(answer text, state outbox, request job)
+ RETURNS tailcar_answer
+ LANGUAGE sql
+ IMMUTABLE PARALLEL SAFE
+AS $function$
+    select row(answer, null, state.job_id, state.job_type, state.redrive_generation, state.workflow_generation, state.send_round,
+               state.send_at, state.sequence, state.claimed_by, state.lease_until, state.attempt_count, state.max_attempts,
+               state.blocked_count, state.deferred_count, state.enqueued_at, state.last_ending, null, null,
+               request.payload, request.unset_fields, request.job_key, request.group_name, request.trace_header,
+               request.artifact_key, request.artifact_offset, request.artifact_length,
+               request.dataset, request.window_start, request.window_generation, request.death)::tailcar_answer
+$function$;

@@ -1,0 +1,33 @@
+-- This trigger deletes the other rows of deleted jobs, all at once.
+CREATE OR REPLACE FUNCTION tailcar_cascade()
+ RETURNS trigger
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    job_ids text[];
+begin
+    if tg_op = 'TRUNCATE' then
+        truncate outbox, job_success, job_death, job_failure, job_artifact, tailcar_turn;
+        delete from integration_event where job_id is not null;
+        delete from tailcar_admission where admitted_at = '-infinity';
+        return null;
+    end if;
+    with succeeded as (
+        delete from job_success
+         where ctid = any(array(select (select ctid from job_success where (created_at, job_id) = (deleted.created_at, deleted.job_id))
+                                  from deleted))
+        returning job_id
+    )
+    select array(select job_id from deleted except select job_id from succeeded) into job_ids;
+    -- The outbox comes first, since a job can die meanwhile.
+    delete from outbox where job_id = any(job_ids);
+    delete from job_death where job_id = any(job_ids);
+    delete from job_failure where job_id = any(array(select job_id from deleted));
+    delete from job_artifact where job_id = any(array(select job_id from deleted where artifact_key is not null));
+    delete from integration_event where event_id = any(array(select job_id from deleted where job_type = 'tailcar-event'));
+    return null;
+end
+$function$;

@@ -1,0 +1,36 @@
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
+
+-- What a claim returns for one job. tailcar_claim_job and tailcar_exchange list the answers.
+CREATE TYPE tailcar_answer AS (
+    answer text,
+    wait interval,
+    job_id text,
+    job_type text,
+    redrive_generation integer,
+    workflow_generation integer,
+    send_round integer,
+    send_at timestamp with time zone,
+    sequence bigint,
+    claimed_by uuid,
+    lease_until timestamp with time zone,
+    attempt_count integer,
+    max_attempts integer,
+    blocked_count integer,
+    deferred_count integer,
+    enqueued_at timestamp with time zone,
+    last_ending text,
+    last_error text,
+    dead_reason text,
+    payload jsonb,
+    unset_fields jsonb,
+    job_key text,
+    group_name text,
+    trace_header text,
+    artifact_key text,
+    artifact_offset bigint,
+    artifact_length bigint,
+    dataset text,
+    window_start timestamp with time zone,
+    window_generation integer,
+    death jsonb
+);
