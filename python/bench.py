@@ -223,7 +223,7 @@ def sample(first: psutil.Process) -> list[float]:
 
 def measure(fill: Callable[[], object], commands: list[str], jobs: int) -> Result:
     db, samples, connections = connection(), [], 0
-    db.execute("truncate effect, tailcar_outbox.job, tailcar_outbox.outbox_event, procrastinate_jobs cascade")
+    db.execute("truncate effect, tailcar_outbox.job, tailcar_outbox.integration_event, procrastinate_jobs cascade")
     fill()
     db.execute("vacuum analyze")
     with ExitStack() as started:

@@ -5,9 +5,9 @@ import sys
 from subject import until
 
 HOSTS = ["worker", "worker with threads", "lambda", "lambda with threads"]
-FINISHED = "select every(finished_at is not null) from tailcar_outbox.job"
-DUE = """update tailcar_outbox.job set next_attempt_at = now()
-          where job_id in (select job_id from tailcar_outbox.job where status = 'RETRY' for no key update skip locked)"""
+FINISHED = "select every(finished_at is not null) from tailcar_outbox.jobs"
+DUE = """update tailcar_outbox.outbox set next_attempt_at = now()
+          where job_id in (select job_id from tailcar_outbox.outbox where status = 'RETRY' for no key update skip locked)"""
 FAILURES = "select array(select split_part(error, e'\\n', 1) from tailcar_outbox.job_failure order by 1)"
 
 # Stands for the relay, SQS and Lambda's runtime. All destinations' consumers share the process, and each gets whole batches.
@@ -16,9 +16,10 @@ import functools, itertools, logging, os, runpy, types, psycopg
 logging.basicConfig(level="INFO")
 consumer = functools.cache(lambda name: os.environ.update(TAILCAR_FUNCTION=name) or runpy.run_module("tailcar.function")["handler"])
 db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
-due = "update tailcar_outbox.job set next_attempt_at = now() where status = 'RETRY'"
-send = "update tailcar_outbox.outbox_event set status = 'PUBLISHED', published_at = now() where status = 'NEW'"
-while rows := db.execute(due) and sorted(db.execute(f"{send} returning destination, sequence, job_id, body")):
+due = "update tailcar_outbox.outbox set next_attempt_at = now() where status = 'RETRY'"
+send = "update tailcar_outbox.outbox set sent_at = now(), send_at = null where sent_at is null and not is_parked"
+body = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)"
+while rows := db.execute(due) and sorted(db.execute(f"{send} returning destination, sequence, job_id, {body}")):
     for destination, batch in itertools.groupby(rows, lambda row: row[0]):
         records = [{"messageId": job_id, "body": body} for _, _, job_id, body in batch]
         consumer(f"{destination}-consumer")({"Records": records}, types.SimpleNamespace(get_remaining_time_in_millis=lambda: 90000))
@@ -56,7 +57,7 @@ class Host:
         return process
 
     def statuses(self):
-        return dict(self._outbox.db.execute("select status, count(*) from tailcar_outbox.job group by 1").fetchall())
+        return dict(self._outbox.db.execute("select status, count(*) from tailcar_outbox.jobs group by 1").fetchall())
 
     def failures(self):
         return self._outbox.value(FAILURES)

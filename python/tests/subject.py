@@ -15,9 +15,10 @@ from psycopg.rows import namedtuple_row
 from tailcar._connections.login import Login
 from tailcar._consumer import batch as _batch
 from tailcar._consumer.consumer import Consumer
+from tailcar._outcome import MESSAGE
 from tailcar._running.deadline import Deadline
 
-SUCCEEDED = "select count(*) from tailcar_outbox.job where status = 'SUCCEEDED'"
+SUCCEEDED = "select count(*) from tailcar_outbox.jobs where status = 'SUCCEEDED'"
 POOLER_PORT = os.environ.get("POOLER_PORT")
 DRIVERS = {name: load(name) for name in ("psycopg", "sqlalchemy", "django")}
 
@@ -39,24 +40,24 @@ class Outbox:
 
     def send(self, job_id):
         """As the relay, but at once. Returns whether there was anything to send."""
-        sent = "update tailcar_outbox.outbox_event set status = 'PUBLISHED', published_at = now()"
-        return self.db.execute(f"{sent} where job_id = %s and status = 'NEW'", [job_id]).rowcount > 0
+        sent = "update tailcar_outbox.outbox set sent_at = now(), send_at = null"
+        return self.db.execute(f"{sent} where job_id = %s and sent_at is null", [job_id]).rowcount > 0
 
     def message(self, job_id):
-        return self.value("select body from tailcar_outbox.outbox_event where job_id = %s", job_id)
+        return self.value(f"select {MESSAGE} from tailcar_outbox.tailcar_job_detail where job_id = %s", job_id)
 
     def job(self, job_id):
         return self.db.execute(
-            """select job.*, event.status as event, extract(epoch from job.next_attempt_at - now()) as wait,
+            """select job.*, message_status as event, extract(epoch from jobs.next_attempt_at - now()) as wait,
                       (select count(*) from effect where effect.job_id = job.job_id) as effects
-                 from tailcar_outbox.job left join tailcar_outbox.outbox_event as event using (job_id) where job_id = %s""",
+                 from tailcar_outbox.tailcar_job_detail as job where job_id = %s""",
             [job_id],
         ).fetchone()
 
     def pass_time(self):
         """Ends every wait, pause and lease, except that of a job whose row is locked."""
-        self.db.execute("""update tailcar_outbox.job set next_attempt_at = now(), lease_until = lease_until - interval '1 hour'
-                            where job_id in (select job_id from tailcar_outbox.job for no key update skip locked)""")
+        self.db.execute("""update tailcar_outbox.outbox set next_attempt_at = now(), lease_until = lease_until - interval '1 hour'
+                            where job_id in (select job_id from tailcar_outbox.outbox for no key update skip locked)""")
         self.db.execute("""update tailcar_outbox.lane set paused_until = paused_until - interval '1 day'
                             where destination in (select destination from tailcar_outbox.lane for no key update skip locked)""")
 

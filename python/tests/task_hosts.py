@@ -14,9 +14,10 @@ logging.getLogger().addHandler(logging.StreamHandler())
 logging.getLogger().setLevel("INFO")
 from tailcar.function import handler
 db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
-due = "update tailcar_outbox.job set next_attempt_at = now() where status = 'RETRY'"
-send = "update tailcar_outbox.outbox_event set status = 'PUBLISHED', published_at = now() where status = 'NEW'"
-while rows := db.execute(due) and sorted(db.execute(f"{send} returning sequence, job_id, body")):
+due = "update tailcar_outbox.outbox set next_attempt_at = now() where status = 'RETRY'"
+send = "update tailcar_outbox.outbox set sent_at = now(), send_at = null where sent_at is null and not is_parked"
+body = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)"
+while rows := db.execute(due) and sorted(db.execute(f"{send} returning sequence, job_id, {body}")):
     records = [{"messageId": job_id, "body": body} for _, job_id, body in rows]
     handler({"Records": records}, types.SimpleNamespace(get_remaining_time_in_millis=lambda: 45000))
 """
@@ -44,7 +45,7 @@ class Tasks:
             self._start(sys.executable, "-c", LAMBDA, **FUNCTION, **variables).wait(60)
         else:
             worker = self._start("tailcar", "worker", "task_app", *(flags or ["--processes=1", *PRELOAD]), **variables)
-            finished = "select every(finished_at is not null) from tailcar_outbox.job"
+            finished = "select every(finished_at is not null) from tailcar_outbox.jobs"
             until(lambda: worker.poll() is not None or self._outbox.value(finished))
             if worker.poll() is None:
                 worker.terminate()

@@ -116,7 +116,7 @@ def test_jobs_behind_a_rate_run_in_order_once_it_is_raised(operator):
 def test_printed_statement_frees_a_job_that_a_transaction_has_locked(operator, outbox):
     job_id = operator.enqueue()
     holder = psycopg.connect(outbox.url)
-    holder.execute("select from tailcar_outbox.job for update")
+    holder.execute("select from tailcar_outbox.outbox for update")
     operator.deploy()
 
     outbox.db.execute(re.search("`(.*)`", operator.advice(job_id, "pg_terminate_backend"))[1])

@@ -183,7 +183,7 @@ def consume_all(name, is_async, url):
     """Late threads write after their job, and once more during the next."""
     outbox, leftovers = Outbox(url), []
     pipeline = pipeline_for(name, is_async, url, leftovers)
-    while job_id := outbox.value("select min(job_id) from tailcar_outbox.job where finished_at is null"):
+    while job_id := outbox.value("select min(job_id) from tailcar_outbox.jobs where finished_at is null"):
         outbox.retry(pipeline, outbox.job(job_id))
         for leftover in leftovers:
             started(*leftover).join()

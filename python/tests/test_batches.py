@@ -16,8 +16,8 @@ from tailcar._running.deadline import Deadline
 from test_function import invoke, records
 
 ROWS = tailcar.JobType("rows", Work, destination="work")
-CLAIMED = "select count(*) from tailcar_outbox.job where status = 'CLAIMED'"
-STATES = "select json_object_agg(job_key, status || attempt_count) from tailcar_outbox.job"
+CLAIMED = "select count(*) from tailcar_outbox.jobs where status = 'CLAIMED'"
+STATES = "select json_object_agg(job_key, status || attempt_count) from tailcar_outbox.jobs"
 APP = """
 import asyncio, os, threading, time, tailcar
 from drivers import WORK

@@ -28,7 +28,7 @@ declare("overruns", lambda _: time.sleep(8), timeout=timedelta(seconds=1))
 declare("stuck", lambda _: time.sleep(3600), timeout=timedelta(seconds=1))
 declare("crashes", lambda _: os._exit(1))
 """
-COUNT = "select count(*) from tailcar_outbox.job where "
+COUNT = "select count(*) from tailcar_outbox.jobs where "
 # Each kind of bad job comes once in so many jobs.
 SLOW = {"long": 100, "overruns": 100, "stuck": 200}
 

@@ -94,7 +94,7 @@ def test_outage_at_the_first_query_of_a_django_task_costs_no_attempt_however_sho
         tasks.add(name, REFUSED_ONCE.format(name=name), attempts=2)
 
     assert (tasks.run(), tasks.rows()) == (["SUCCEEDED"] * 2, ["once"] * 2)
-    assert (tasks.log().count("(blocked)"), outbox.value("select max(attempt_count) from tailcar_outbox.job")) == (2, 1)
+    assert (tasks.log().count("(blocked)"), outbox.value("select max(attempt_count) from tailcar_outbox.jobs")) == (2, 1)
 
 
 @in_a_worker

@@ -67,4 +67,4 @@ def test_transaction_that_was_idle_too_long_names_its_remedy(tasks, outbox):
     tasks.add("atomic", f"{IDLE}write('late')")
 
     assert tasks.run() == ["SUCCEEDED", "DEAD", "DEAD"]
-    assert outbox.value("select count(*) from tailcar_outbox.job where last_error like '%a longer `timeout`%'") == 2
+    assert outbox.value("select count(*) from tailcar_outbox.jobs where last_error like '%a longer `timeout`%'") == 2

@@ -25,7 +25,7 @@ signal.send_robust(None)
 django.db.transaction.on_commit(lambda: {}["of a callback"], robust=True)
 """
 # A test may run across a full hour.
-HOURS = "select count(distinct date_trunc('hour', finished_at, 'UTC')) from tailcar_outbox.job"
+HOURS = "select count(distinct date_trunc('hour', finished_at, 'UTC')) from tailcar_outbox.jobs"
 HANDLERS = {"all": {"class": "logging.StreamHandler"}, "mail": {"class": "django.utils.log.AdminEmailHandler", "level": "ERROR"}}
 OWN_LOGGING = {"version": 1, "disable_existing_loggers": False, "handlers": HANDLERS, "root": {"handlers": list(HANDLERS)}}
 
@@ -56,8 +56,9 @@ def test_each_attempt_is_signalled_and_logged_once_and_only_the_death_is_mailed(
 def test_death_that_the_process_could_not_foresee_is_mailed(tasks, outbox):
     tasks.add("plain", attempts=8)
     # The payload is unreadable, and the job has waited for an hour for a release that can read it.
-    outbox.db.execute("""update tailcar_outbox.job set payload = '{"args": 1}', last_error = 'bad', last_ending = 'bad_payload',
-                                                       unrunnable_count = 85, unrunnable_since = now()""")
+    outbox.db.execute("""update tailcar_outbox.job set payload = '{"args": 1}';
+                         update tailcar_outbox.outbox set last_error = 'bad', last_ending = 'bad_payload',
+                                                          unrunnable_count = 85, unrunnable_since = now()""")
 
     assert tasks.run() == ["DEAD"]
 
@@ -89,7 +90,7 @@ def test_admins_get_one_mail_for_each_task_and_hour_from_all_processes(tasks, ou
     assert tasks.run("--processes=3", "--max-jobs=1", "--preload") == ["DEAD"] * 6
 
     assert 2 <= tasks.log().count(MAIL) <= 2 * outbox.value(HOURS)
-    assert outbox.value("select count(*) from tailcar_outbox.job where dead_reason = 'CANCELLED'") == tasks.log().count(MAIL)
+    assert outbox.value("select count(*) from tailcar_outbox.jobs where dead_reason = 'CANCELLED'") == tasks.log().count(MAIL)
 
 
 def test_mail_backend_that_enqueues_starts_no_loop(tasks, outbox):

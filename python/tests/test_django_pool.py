@@ -22,7 +22,7 @@ def test_jobs_use_only_the_pools_connections_outwait_all_timeouts_and_pass_on_no
         tasks.add(name, HOLDS, attempts=2)
 
     assert tasks.run(*FLAGS, DATABASE=pool_of(2), AT_ONCE="12") == ["SUCCEEDED"] * 24
-    assert outbox.value("select count(last_error) from tailcar_outbox.job") == 0
+    assert outbox.value("select count(last_error) from tailcar_outbox.jobs") == 0
     assert (len(tasks.rows()), len(set(tasks.rows()))) == (24, 2)
 
 

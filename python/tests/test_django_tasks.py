@@ -135,7 +135,7 @@ def test_declared_tasks_run_in_any_queue_and_nothing_else_is_imported(manage, ou
     until(lambda: set(outbox.value("select array(select email from shop_order)")) == expected)
     until(lambda: "To: buyer@example.com" in (tmp_path / "log").read_text())
     assert outbox.value("select count(*) from shop_receipt") == 1
-    until(lambda: outbox.value("select last_error like '%no handler%' from tailcar_outbox.job where job_type = 'this.s'"))
+    until(lambda: outbox.value("select last_error like '%no handler%' from tailcar_outbox.jobs where job_type = 'this.s'"))
     assert "The Zen of Python" not in (tmp_path / "log").read_text()
     assert re.search(r"\d\d:\d\d:\d\d\S* WARNING \S+second_try job", (tmp_path / "log").read_text())
 
@@ -187,7 +187,7 @@ def test_patch_of_gevent_in_manage_py_lets_tasks_in_threads_query(manage, outbox
 
     start(sys.executable, "manage.py", "tailcar", "worker", "--processes=1", "--threads=5", cwd=tmp_path)
 
-    until(lambda: outbox.value("select every(finished_at is not null) from tailcar_outbox.job"))
+    until(lambda: outbox.value("select every(finished_at is not null) from tailcar_outbox.jobs"))
     assert len(outbox.value(EMAILS)) == 10
 
 

@@ -130,8 +130,8 @@ each_way = pytest.mark.parametrize(
 def test_many_jobs_have_the_rows_that_each_has_alone(outbox, transaction):
     aged = tailcar.JobType("aged", Work, destination="work", max_attempts=3, max_age=timedelta(hours=1))
     key, group = '"ü" \\ :a %s\n🚃', '{"it\'s"} 100%'
-    rows = """select json_agg(to_jsonb(job) - '{created_at, group_name, ready_at, next_attempt_at, requested_delay}'::text[])
-                from tailcar_outbox.job where job_type = 'aged'"""
+    rows = """select json_agg(to_jsonb(job) - '{created_at, group_name, turn_group, is_parked, send_at, requested_delay}'::text[])
+                from tailcar_outbox.tailcar_job_detail as job where job_type = 'aged'"""
     aged.enqueue(outbox.db, Work(key), key=key, run_at=TOMORROW)
     alone = outbox.value(rows)
     outbox.db.execute("delete from tailcar_outbox.job")
@@ -153,8 +153,8 @@ def parts_of_three(monkeypatch):
 
 
 def written(outbox):
-    """The jobs' ids in the order of their events, and how many statements wrote them."""
-    rows = "select array_agg(job_id order by sequence), count(distinct (xmin::text, cmin::text)) from tailcar_outbox.outbox_event"
+    """The jobs' ids in the order of their messages, and how many statements wrote them."""
+    rows = "select array_agg(job_id order by sequence), count(distinct (xmin::text, cmin::text)) from tailcar_outbox.outbox"
     return tuple(outbox.db.execute(rows).fetchone())
 
 
@@ -190,12 +190,12 @@ def test_job_and_event_exist_if_and_only_if_the_transaction_commits(outbox, tran
         raise Undo
     with transaction(outbox.url) as call:
         write(call, "it's :kept %s")
-        assert outbox.value("select count(*) from tailcar_outbox.outbox_event") == 0
+        assert outbox.value("select count(*) from tailcar_outbox.tailcar_messages") == 0
 
-    assert outbox.value("select json_object_agg(job_key, payload) from tailcar_outbox.job") == {
+    assert outbox.value("select json_object_agg(job_key, payload) from tailcar_outbox.jobs") == {
         "it's :kept %s": {"name": "it's :kept %s"}
     }
-    events = "select json_object_agg(body, attributes) from tailcar_outbox.outbox_event where job_id is null"
+    events = "select json_object_agg(body, attributes) from tailcar_outbox.integration_event"
     assert outbox.value(events) == {"it's :kept %s": {"kind": "100%"}}
 
 
@@ -315,15 +315,19 @@ class Patch(pydantic.BaseModel, extra="forbid"):
 
 
 @pytest.mark.parametrize("exclude_unset", [True, False])
-def test_unset_fields_arrive_unset_at_any_depth(outbox, exclude_unset):
+@pytest.mark.parametrize("others", [0, 1], ids=["alone", "in a batch"])
+def test_unset_fields_arrive_unset_at_any_depth(outbox, exclude_unset, others):
     job_type, pipeline, got = tailcar.JobType("work", Patch, exclude_unset=exclude_unset), tailcar.Pipeline(), []
     pipeline.around(lambda job: nullcontext(got.append(set(job.payload) - Patch.model_fields.keys())))
     pipeline.external(job_type)(lambda job: got.append(job.payload.model_dump(exclude_unset=True)))
     sent = {"name": "Ada", "others": [{"email": None}, {}]}
 
-    outbox.deliver(pipeline, job_type.enqueue(outbox.db, Patch(**sent)).id)
+    enqueued = tailcar.enqueue_all(outbox.db, [job_type.job(Patch(**sent)), *[WORK.job(Work())] * others])
+
+    outbox.deliver(pipeline, enqueued[0].id)
 
     assert got == [set(), sent]
+    assert outbox.job(enqueued[0].id).payload.keys() <= Patch.model_fields.keys()
 
 
 def test_which_fields_were_set_does_not_make_a_repeat_conflict(outbox):

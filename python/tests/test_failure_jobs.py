@@ -56,7 +56,7 @@ def test_only_a_failure_job_has_a_death_and_it_has_the_last_error(tailcar_jobs, 
     jobs.deliver_twice(WORK, Work())
     jobs.run_queued()
 
-    dead = outbox.db.execute("select job_id, dead_reason, last_error from tailcar_outbox.job where status = 'DEAD'").fetchone()
+    dead = outbox.db.execute("select job_id, dead_reason, last_error from tailcar_outbox.jobs where status = 'DEAD'").fetchone()
     assert deaths == [None, tailcar.Death(*dead)] and "the mailbox is closed" in deaths[1].error
 
 
@@ -66,12 +66,12 @@ def test_worker_runs_the_failure_job_of_a_crash_and_of_an_expiry_with_the_larges
     source = "os._exit(1) #".ljust(2**20 - 100, "x")
     crashed = site.add(source, ONCE)
     expired = site.add("", tailcar.JobType(WRITES.name, Code, destination="work", max_age=timedelta(seconds=1)))
-    outbox.db.execute("update tailcar_outbox.job set enqueued_at = now() - interval '1 min' where job_id = %s", [expired])
+    outbox.db.execute("update tailcar_outbox.outbox set enqueued_at = now() - interval '1 min' where job_id = %s", [expired])
     large_call = site.add(f"assert len(job.payload.source) == {len(source)} #".ljust(len(source), "x"), CALLS)
 
     site.start(*flags, module=WITH_FAILURE_JOB)
 
-    until(lambda: outbox.value("select count(*) = 5 and every(finished_at is not null) from tailcar_outbox.job"))
+    until(lambda: outbox.value("select count(*) = 5 and every(finished_at is not null) from tailcar_outbox.jobs"))
     effects = set(outbox.value("select array(select job_id from effect)"))
     assert effects == {f"{crashed} ATTEMPTS_EXHAUSTED {len(source)}", f"{expired} EXPIRED 0"}
     assert site.succeeded(large_call) == (1, 0)

@@ -58,7 +58,7 @@ def test_only_the_unreadable_messages_of_a_batch_stay_and_its_metrics_are_writte
 def test_handler_that_kills_its_process_costs_no_neighbour_an_attempt(outbox):
     invoke(outbox.url, records(outbox, "before", "kill", "after"))
 
-    jobs = outbox.value("select json_object_agg(job_key, status || attempt_count) from tailcar_outbox.job")
+    jobs = outbox.value("select json_object_agg(job_key, status || attempt_count) from tailcar_outbox.jobs")
     assert jobs == {"before": "SUCCEEDED1", "kill": "CLAIMED1", "after": "PENDING0"}
 
 
@@ -142,8 +142,8 @@ def test_database_without_room_for_another_connection_explains_a_handlers_failur
 @pytest.mark.parametrize(("milliseconds_left", "state"), [("20000", "PENDING0"), ("44900", "SUCCEEDED1")])
 def test_only_attempt_waits_for_the_next_invocation_if_the_import_has_used_part_of_this_one(outbox, milliseconds_left, state):
     batch = records(outbox, "payout")
-    outbox.db.execute("update tailcar_outbox.job set max_attempts = 1")
+    outbox.db.execute("update tailcar_outbox.outbox set max_attempts = 1")
 
     invoke(outbox.url, batch, FUNCTION_TIMEOUT_SECONDS="45", MILLISECONDS=milliseconds_left)
 
-    assert outbox.value("select status || attempt_count from tailcar_outbox.job") == state
+    assert outbox.value("select status || attempt_count from tailcar_outbox.jobs") == state

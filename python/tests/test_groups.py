@@ -27,7 +27,7 @@ def test_busy_group_keeps_its_other_jobs_from_starting_and_no_others(outbox):
     assert outbox.deliver(pipeline, *ids) == []
 
     assert (started, outbox.value(ADMIT), outbox.job(ids[0]).attempt_count) == (["a1", "b1"], 0, 0)
-    assert 3500 < outbox.value("select extract(epoch from max(ready_at) - now()) from tailcar_outbox.job") <= 3600
+    assert 3500 < outbox.value("select extract(epoch from max(next_attempt_at) - now()) from tailcar_outbox.outbox") <= 3600
 
 
 def test_ids_without_a_key_begin_like_those_of_sql(outbox):
@@ -106,7 +106,7 @@ def test_large_batch_without_groups_keeps_its_order_under_a_limit(outbox):
         jobs = tailcar.enqueue_all(outbox.db, [WORK.job(Work(), key=str(number)) for number in range(2_001)])
 
     assert outbox.value(ADMIT) == 1
-    assert outbox.value("select job_id from tailcar_outbox.job where next_attempt_at <= now()") == jobs[0].id
+    assert outbox.value("select job_id from tailcar_outbox.outbox where not is_parked") == jobs[0].id
 
 
 @pytest.mark.parametrize("group", [None, "acme"])

@@ -137,7 +137,7 @@ def test_variable_in_the_refusal_takes_an_outbox_over_and_leaves_its_events_unse
     start("tailcar", "run", "app:events", **{name: value})
 
     until(lambda: "it has happened" in (tmp_path / "log").read_text())
-    assert outbox.value("select status from tailcar_outbox.outbox_event") == "NEW"
+    assert outbox.value("select status from tailcar_outbox.integration_event") == "NEW"
 
 
 @pytest.mark.parametrize(

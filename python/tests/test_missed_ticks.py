@@ -21,7 +21,7 @@ pipeline.every("0 * * * *", bill, Nothing())
 """
 OUTAGE = """insert into tailcar_outbox.tailcar_schedule (job_type, enqueued_until, expressions)
             select unnest(array['bill', 'shop.tasks.hourly']), now() - interval '6 h', array['CRON_TZ=UTC 0 * * * *']"""
-MISSED = """select array(select count(*) from tailcar_outbox.job
+MISSED = """select array(select count(*) from tailcar_outbox.jobs
                           where substr(job_key, 6)::timestamptz < '{}' group by job_type order by job_type)"""
 
 

@@ -15,11 +15,11 @@ pytestmark = pytest.mark.slow
 HERE = Path(__file__).parent
 ROWS = "select array(select job_id from effect order by 1)"
 NOTES = "select array(select job_id from tenant.effect order by id)"
-END = "select coalesce(dead_reason, status) from tailcar_outbox.job where job_id = %s"
+END = "select coalesce(dead_reason, status) from tailcar_outbox.jobs where job_id = %s"
 # Each job waits for the one before it, so that they follow each other even where they could run side by side.
 TURN = """
 with psycopg.connect(URL, autocommit=True) as db:
-    while not db.execute("select finished_at is not null from tailcar_outbox.job where job_id = %s", [{!r}]).fetchone()[0]:
+    while not db.execute("select finished_at is not null from tailcar_outbox.jobs where job_id = %s", [{!r}]).fetchone()[0]:
         time.sleep(0.02)
 """
 OK, SPENT = "SUCCEEDED", "ATTEMPTS_EXHAUSTED"
@@ -213,7 +213,7 @@ QUOTING = [
 def test_values_that_libraries_quote_are_neither_stored_nor_logged(run, outbox, tmp_path, caplog):
     assert run(*QUOTING) == len(QUOTING) * [SPENT]
 
-    stored = outbox.value("select array_agg(last_error) from tailcar_outbox.job")
+    stored = outbox.value("select array_agg(last_error) from tailcar_outbox.jobs")
     log = caplog.text if run.host == "fixture" else (tmp_path / "log").read_text()
     assert all("***" in error for error in stored) and "violates not-null" in log
     assert [line for line in "\n".join([*stored, log]).splitlines() if "hunter2" in line or "postgres2" in line] == []

@@ -12,7 +12,7 @@ from subject import Work
 LEASE = timedelta(minutes=1)
 OPEN = "select set_config('tailcar.claim', %s::text, true)"
 FINISH = "select tailcar_outbox.tailcar_finish(%s, %s)"
-AN_HOUR_OF_WAITS = "update tailcar_outbox.job set unrunnable_count = 85, next_attempt_at = now() where status = 'RETRY'"
+AN_HOUR_OF_WAITS = "update tailcar_outbox.outbox set unrunnable_count = 85, next_attempt_at = now() where status = 'RETRY'"
 
 
 def claim(outbox, message, lease=LEASE, job_types=None, destination="work"):
@@ -130,7 +130,7 @@ def test_job_of_an_unknown_type_waits_an_hour_for_a_deploy(outbox):
     job = outbox.job(job_id)
     assert (job.status, job.attempt_count, job.event) == ("RETRY", 0, "NEW")
 
-    outbox.db.execute("update tailcar_outbox.job set enqueued_at = enqueued_at - interval '2 hours', next_attempt_at = now()")
+    outbox.db.execute("update tailcar_outbox.outbox set enqueued_at = enqueued_at - interval '2 hours', next_attempt_at = now()")
     assert claim(outbox, message, job_types=[]).action == "DELETE"
     assert outbox.job(job_id).status == "RETRY"
 

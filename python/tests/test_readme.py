@@ -32,5 +32,5 @@ def test_example_gives_one_voucher_for_a_committed_sign_up_and_none_for_a_rolled
 
     start("tailcar", "worker", "welcome", "--processes=1", cwd=tmp_path)
 
-    until(lambda: outbox.value("select bool_and(finished_at is not null) from tailcar_outbox.job"))
+    until(lambda: outbox.value("select bool_and(finished_at is not null) from tailcar_outbox.jobs"))
     assert outbox.value("select array(select user_id from voucher)") == [17]

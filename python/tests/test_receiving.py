@@ -94,7 +94,7 @@ def test_event_is_found_with_its_trace_and_erased(outbox):
         event_id = tailcar.publish(outbox.db, "crm", "ada@example.com \x9b2J")
     finally:
         tailcar.trace_with(None)
-    outbox.db.execute("update tailcar_outbox.outbox_event set status = 'PUBLISHED', published_at = now()")
+    outbox.db.execute("update tailcar_outbox.integration_event set status = 'PUBLISHED', published_at = now()")
 
     listed, shown = command("events", "--contains=ADA@", "--table"), command("show", event_id[:12], "--table")
     assert [event_id[:12] in listed, "sent at" in shown, "00-a-b-01" in shown] == [True] * 3

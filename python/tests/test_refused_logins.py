@@ -18,7 +18,7 @@ Start = Callable[..., psutil.Popen]
 Admit = Callable[[bool], object]
 
 PAUSED = "will not take jobs until it can log in"
-UNTOUCHED = "select count(*) from tailcar_outbox.job where status = 'PENDING'"
+UNTOUCHED = "select count(*) from tailcar_outbox.jobs where status = 'PENDING'"
 
 
 @pytest.fixture
@@ -100,7 +100,7 @@ def test_server_with_room_for_a_test_but_not_for_a_job_harms_only_the_running_jo
 
     site.start()
 
-    dead = "select count(*) from tailcar_outbox.job where status = 'DEAD'"
+    dead = "select count(*) from tailcar_outbox.jobs where status = 'DEAD'"
     until(lambda: PAUSED in site.log() and outbox.value(dead))
     assert outbox.value(dead) == 1
 

@@ -16,8 +16,8 @@ import os, signal, time, types, psycopg
 from tailcar.function import handler
 db, stop = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True), []
 signal.signal(signal.SIGTERM, lambda *_: stop.append(True))
-send = '''update tailcar_outbox.outbox_event set status = 'PUBLISHED', published_at = now()
-           where status = 'NEW' and next_attempt_at <= now() returning job_id, body'''
+send = '''update tailcar_outbox.outbox set sent_at = now(), send_at = null
+           where send_at <= now() returning job_id, tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)'''
 while not stop:
     db.execute("select tailcar_outbox.tailcar_admit('default')")
     records = [{"messageId": job_id, "body": body} for job_id, body in db.execute(send)]
@@ -26,10 +26,8 @@ while not stop:
         records = [each for each in records if {"itemIdentifier": each["messageId"]} in response["batchItemFailures"]]
     time.sleep(0.01)
 """
-SKIP_WAITS = """with due as (update tailcar_outbox.job set next_attempt_at = now()
-                              where status = 'RETRY' and coalesce(ready_at, next_attempt_at) > now() returning job_id, group_name)
-                update tailcar_outbox.outbox_event set next_attempt_at = now()
-                 where status = 'NEW' and job_id in (select job_id from due where group_name is null)"""
+SKIP_WAITS = """update tailcar_outbox.outbox set next_attempt_at = now(), send_at = case when send_at is not null then now() end
+                 where status = 'RETRY' and next_attempt_at > now()"""
 ALL_WAIT = "every(coalesce(unrunnable_count, 0) >= 3)"
 ALL_END = "every(finished_at is not null)"
 
@@ -45,7 +43,9 @@ def run(request, outbox, start):
         else:
             threads = f"--threads={4 if request.param == 'threads' else 1}"
             host = start("tailcar", "worker", app, "--processes=1", "--destinations=default", threads, RELEASE=release)
-        until(lambda: outbox.value(f"select {condition} from tailcar_outbox.job") or not outbox.db.execute(SKIP_WAITS))
+        until(
+            lambda: outbox.value(f"select {condition} from tailcar_outbox.tailcar_job_detail") or not outbox.db.execute(SKIP_WAITS)
+        )
         host.terminate()
         host.wait(60)
 
@@ -73,7 +73,7 @@ def state(outbox, job_id):
 )
 def test_job_outlasts_a_release_that_cannot_run_it(outbox, run, release, group, why):
     job_id = add(outbox, group=group)
-    outbox.db.execute("update tailcar_outbox.job set enqueued_at = now() - interval '2 hours'")
+    outbox.db.execute("update tailcar_outbox.outbox set enqueued_at = now() - interval '2 hours'")
 
     run(release, ALL_WAIT)
     assert state(outbox, job_id) == ("RETRY", 0, 0, 0)

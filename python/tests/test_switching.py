@@ -34,7 +34,7 @@ def test_each_recipe_does_what_its_page_says(outbox, start, tmp_path, recipes):
 
     start("tailcar", "worker", "recipes", "--processes=2", cwd=tmp_path)
 
-    until(lambda: outbox.value("select bool_and(finished_at is not null) from tailcar_outbox.job"))
+    until(lambda: outbox.value("select bool_and(finished_at is not null) from tailcar_outbox.jobs"))
     calls = outbox.value("select array(select job_id from effect order by id)")
     once = dict.fromkeys(["index 0", "index 1", "password-mail", "webhook 0", "sns 17"], 1)
     assert Counter(calls) == once | {"newsletter": 20, "part": 2, "progress (50, None)": 2, "bus": 2}
@@ -51,7 +51,7 @@ def test_fifo_topic_gets_each_group_in_order_and_can_recognise_a_repeat(outbox, 
 
     start("tailcar", "worker", "recipes", "--processes=1", "--threads=4", cwd=tmp_path)
 
-    until(lambda: outbox.value("select bool_and(finished_at is not null) from tailcar_outbox.job"))
+    until(lambda: outbox.value("select bool_and(finished_at is not null) from tailcar_outbox.jobs"))
     calls = [call.split() for call in outbox.value("select array(select job_id from effect order by id)")]
     for upload_id in "12":
         assert [state for group, _, state in calls if group == upload_id] == ["stored", "scanned", "scanned", "done"]

@@ -54,7 +54,7 @@ def test_each_process_runs_as_many_jobs_as_it_has_threads_without_a_connection(s
     processes = site.noted("gate", 8)
     assert sorted(map(processes.count, set(processes))) == [4, 4]
     assert [psutil.Process(each).net_connections() for each in set(processes)] == [[], []]
-    assert outbox.value("select count(*) from tailcar_outbox.job where status = 'PENDING'") == 2
+    assert outbox.value("select count(*) from tailcar_outbox.jobs where status = 'PENDING'") == 2
     until(lambda: (site.folder / "gate").unlink(missing_ok=True) or outbox.value(SUCCEEDED) == len(jobs))
 
 
@@ -321,8 +321,8 @@ def test_concurrency_and_limits_count_jobs_and_not_processes(site: Site, outbox:
 
     site.noted("gate", 5)
     late = site.add("", CALLS, group="late")
-    waiting = "select array(select job_id from tailcar_outbox.job where status = 'PENDING' and group_name <> 'acme')"
-    assert outbox.value("select count(*) from tailcar_outbox.job where status = 'CLAIMED' and group_name = 'acme'") == 2
+    waiting = "select array(select job_id from tailcar_outbox.jobs where status = 'PENDING' and group_name <> 'acme')"
+    assert outbox.value("select count(*) from tailcar_outbox.jobs where status = 'CLAIMED' and group_name = 'acme'") == 2
     assert outbox.value(waiting) == [late]
 
 

@@ -99,7 +99,7 @@ def wait_before_the_transaction(job):
     waits = "select from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()"
 
     with psycopg.connect(outbox.url) as holder:
-        holder.execute("select from tailcar_outbox.job for no key update")
+        holder.execute("select from tailcar_outbox.outbox for no key update")
         (site.folder / "gate").unlink()
         until(lambda: outbox.db.execute(waits).rowcount or (site.folder / "runs").exists())
 
@@ -121,7 +121,7 @@ def test_only_attempt_outlasts_its_lease_at_an_isolation_that_its_handler_does_n
     assert site.succeeded(job_id) == (1, 1)
 
 
-@pytest.mark.parametrize("lock", ["select from tailcar_outbox.job for update", "lock tailcar_outbox.job"])
+@pytest.mark.parametrize("lock", ["select from tailcar_outbox.outbox for update", "lock tailcar_outbox.outbox"])
 def test_only_attempt_waits_for_a_lock_on_its_job_and_then_commits(site, outbox, lock):
     job_id = tailcar.JobType(WRITES.name, Code, destination="work", max_attempts=1).enqueue(outbox.db, Code("wait_at('gate')")).id
     site.start()
@@ -144,7 +144,7 @@ def test_lease_is_extended_at_read_committed_where_no_other_write_can_fail_that(
         create table public.extension (isolation text default current_setting('transaction_isolation'));
         create function public.note() returns trigger language plpgsql
             as 'begin insert into public.extension default values; return null; end';
-        create trigger note after update on tailcar_outbox.job
+        create trigger note after update on tailcar_outbox.outbox
             for each row when (new.lease_until > old.lease_until) execute function public.note()""")
     job_id = site.add()
 
@@ -231,7 +231,7 @@ def test_stuck_destination_stops_no_other_and_nothing_is_claimed_without_a_proce
     site.noted("gate", 2)
 
     assert [site.succeeded(site.add("", OTHER)) for _ in range(3)] == [(1, 1)] * 3
-    assert outbox.value("select count(*) from tailcar_outbox.job where destination = 'work' and status <> 'PENDING'") == 2
+    assert outbox.value("select count(*) from tailcar_outbox.jobs where destination = 'work' and status <> 'PENDING'") == 2
 
 
 @pytest.mark.parametrize(("processes", "threads"), [(2, 1), (1, 2)])
@@ -385,7 +385,7 @@ def start_two(site, module):
 def test_limits_hold_over_two_workers(site, outbox):
     start_two(site, "pipeline.limit('work', concurrency=2, group_rate=(3, timedelta(hours=1)))")
     tailcar.enqueue_all(outbox.db, [WRITES.job(Code("wait_at('gate')"), group="acme")] * 6)
-    started = "select count(*) from tailcar_outbox.job where group_name = 'acme' and attempt_count > 0"
+    started = "select count(*) from tailcar_outbox.jobs where group_name = 'acme' and attempt_count > 0"
 
     # A later job of another group shows that the workers have looked, and have room.
     site.noted("gate", 2)
@@ -393,6 +393,23 @@ def test_limits_hold_over_two_workers(site, outbox):
     until(lambda: (site.folder / "gate").unlink(missing_ok=True) or outbox.value(SUCCEEDED) >= 4)
     assert (site.succeeded(site.add(group="other")), outbox.value(started)) == ((1, 1), 3)
     assert 'group_rate="3 in 3600s"' in site.log()
+
+
+PATCHES = """
+import pydantic
+class Patch(pydantic.BaseModel):
+    name: str | None = None
+    email: str | None = None
+PATCH = tailcar.JobType("patch", Patch, destination="work")
+pipeline.external(PATCH)(lambda job: note("only " + " ".join(job.payload.model_fields_set)))
+pipeline.every("* * * * * *", PATCH, Patch(name="Ada"))
+"""
+
+
+def test_unset_fields_of_a_schedule_s_payload_arrive_unset(site):
+    site.start(module=PATCHES)
+
+    site.noted("only name")
 
 
 def test_two_workers_keep_the_order_of_a_group_and_give_each_tick_one_job(site, outbox):

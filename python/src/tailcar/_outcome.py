@@ -8,9 +8,12 @@ from ._enqueuing.job_type import JobState
 from ._pipeline import Pipeline
 
 STATE = "select tailcar_outbox.tailcar_job_state(%s)"
+# The message that the relay would send for a row of the table `outbox`.
+MESSAGE = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)"
 # Makes a job due at once, even if a concurrency or rate limit on its group holds it back. In production a relay or a worker lets
 # such a job start when the limit allows, but a test has neither.
-UNPARK = "update tailcar_outbox.job set next_attempt_at = now(), ready_at = null where job_id = %s returning job_id"
+UNPARK = """update tailcar_outbox.outbox set next_attempt_at = now(), is_parked = false, send_at = now()
+             where job_id = %s returning job_id"""
 # Registers the pipeline's job types in the database, as the `tailcar` command does in production. The database reads these rows to
 # find out which `on_failure` job to enqueue when a job dies.
 DECLARE = """insert into tailcar_outbox.tailcar_job_type (job_type, destination, max_attempts, backoff_base, backoff_cap, schedules,
@@ -25,8 +28,8 @@ DECLARE = """insert into tailcar_outbox.tailcar_job_type (job_type, destination,
 # Selects the fields of `PublishedEvent` for each event of a queue, as one JSON array.
 PUBLISHED = """select coalesce(json_agg(json_build_array(body, coalesce(attributes, '{}'), ordering_key, external_id)
                                         order by sequence), '[]')::text
-                 from tailcar_outbox.outbox_event
-                where event_type = 'tailcar-event' and destination = %s"""
+                 from tailcar_outbox.integration_event
+                where destination = %s"""
 
 
 @dataclass(frozen=True)

@@ -26,7 +26,7 @@ P = TypeVar("P")
 Db = TypeVar("Db")
 AsyncDb = TypeVar("AsyncDb")
 
-PROTOCOL = 8
+PROTOCOL = 9
 """The version of the pipeline's description and of a worker's messages. It must equal the CLI's `foreign::PROTOCOL`."""
 
 # These keep a handler's own type through its decorator, so that a test can call it, await it, or pass an optional argument.
@@ -207,11 +207,13 @@ class Pipeline(Generic[Db]):
     def _schedule(
         self, schedule: str, job_type: JobType[P], payload: P, group: str | None, place: str, *, sees_tick: bool = False
     ) -> None:
+        text, unset_fields = job_type._codec.encode(payload)
         self._schedules.append(
             {
                 "schedule": schedule,
                 "job_type": job_type.name,
-                "payload": json.loads(job_type._codec.encode(payload)),
+                "payload": json.loads(text),
+                "unset_fields": unset_fields and json.loads(unset_fields),
                 "group": None if group is None else group_name(group),
                 "sees_tick": sees_tick,
                 "place": place,

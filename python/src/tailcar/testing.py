@@ -29,7 +29,7 @@ from ._enqueuing.job_type import JobType
 from ._enqueuing.request import enqueuing
 from ._errors import Error
 from ._handler import Handler
-from ._outcome import DECLARE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations
+from ._outcome import DECLARE, MESSAGE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
 from ._running.claim import Claim
@@ -47,15 +47,14 @@ T = TypeVar("T")
 # A handler has as much time in a test as a consumer has by default in a deployed stack.
 TIMEOUT_SECONDS = 45
 IS_IN_PRODUCTION = "select exists (select from tailcar_outbox.tailcar_runner where not is_local)"
-QUEUED = """select job_id, body, job.destination
-              from tailcar_outbox.job
-              join tailcar_outbox.outbox_event using (job_id, redrive_generation)
-             where job.status = 'PENDING' and coalesce(ready_at, job.next_attempt_at) <= now()
+QUEUED = f"""select job_id, {MESSAGE}, destination
+              from tailcar_outbox.outbox
+             where status = 'PENDING' and next_attempt_at <= now()
                and job_type = any(%s::text[]) and job_id <> all(%s::text[])
              order by sequence
              limit 1"""
-END_LEASE = "update tailcar_outbox.job set lease_until = now() where job_id = %s and status = 'CLAIMED'"
-CLEAR = "delete from tailcar_outbox.job; delete from tailcar_outbox.outbox_event; delete from tailcar_outbox.lane"
+END_LEASE = "update tailcar_outbox.outbox set lease_until = now() where job_id = %s and status = 'CLAIMED'"
+CLEAR = "delete from tailcar_outbox.job; delete from tailcar_outbox.integration_event; delete from tailcar_outbox.lane"
 
 
 class Jobs:

@@ -38,7 +38,7 @@ def migrate_outbox(using: str, verbosity: int, stdout: TextIO = sys.stdout, **_:
 
 
 def _migrate(command: str, url: str) -> str:
-    arguments, variables = [command, "migrate"], os.environ | {"DATABASE_URL": url}
+    arguments, variables = [command, "migrate", "--unattended"], os.environ | {"DATABASE_URL": url}
     with subprocess.Popen(arguments, env=variables, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         error = ""
         # Pass each warning on at once, since it may say that the command waits for another migrator.

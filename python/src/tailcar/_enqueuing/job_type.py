@@ -118,7 +118,7 @@ class JobType(Generic[P]):
             self.destination,
             self._max_attempts if self._states_attempts else None,
             self._max_age,
-            self._codec.encode(payload),
+            *self._codec.encode(payload),
             None if key is None else _new_key(key),
             None if group is None else group_name(group),
             None if run_at is None else _aware(run_at),

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from datetime import datetime, timezone
 from decimal import Decimal
 from functools import cached_property, partial
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
@@ -20,9 +20,12 @@ P = TypeVar("P")
 
 BYTES_MAX = 1024 * 1024
 COMPACT = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
-# This key is stored beside the payload's own. It lists the fields that were not set in each pydantic model, by the model's path.
-# The database leaves it out when it compares two requests with the same key.
-UNSET = "tailcar:unset"
+
+
+class Encoded(NamedTuple):
+    text: str
+    unset_fields: str | None
+    """JSON that lists the fields that were not set in each pydantic model, by the model's path."""
 
 
 class Codec(Generic[P]):
@@ -38,7 +41,7 @@ class Codec(Generic[P]):
         # The adapter is built at its first use, since the payload's class may refer to one that is defined after the job type.
         return TypeAdapter(self._class)
 
-    def encode(self, payload: P) -> str:
+    def encode(self, payload: P) -> Encoded:
         if type(payload) is not self._class:
             raise PayloadError(f"expected a payload of type {self._class.__name__}, got {type(payload).__name__}")
         try:
@@ -56,8 +59,6 @@ class Codec(Generic[P]):
             text = COMPACT.encode(plain)
             if len(text) <= BYTES_MAX:
                 text = _json(plain, dump())
-                if not self._exclude_unset and plain and isinstance(plain, dict) and (unset := _unset(payload)):
-                    text = f'{{"{UNSET}":{COMPACT.encode(unset)},{text[1:]}'
             size = len(text.encode())
         except ValueError as error:
             raise PayloadError(f"the payload cannot be serialized as JSON: {error}") from None
@@ -68,14 +69,15 @@ class Codec(Generic[P]):
         sent, arrived = _fields(payload), _fields(self.decode(text))
         if changed := [name for name in sent if _comparable(sent[name]) != _comparable(arrived.get(name))]:
             raise PayloadError(f"the handler would receive a different value for {', '.join(changed)}")
-        return text
+        unset = None if self._exclude_unset else _unset(payload)
+        return Encoded(text, json.dumps(unset) if unset else None)
 
-    def decode(self, text: str) -> P:
-        if f'"{UNSET}"' not in text:
-            return self._validate(text)
-        payload, unset = self._validate(json.dumps(untyped(text))), json.loads(text).get(UNSET, {})
-        for path, model in _models(payload):
-            model.model_fields_set.difference_update(unset.get(path, ()))
+    def decode(self, text: str, unset_fields: str | None = None) -> P:
+        payload = self._validate(text)
+        if unset_fields:
+            unset = json.loads(unset_fields)
+            for path, model in _models(payload):
+                model.model_fields_set.difference_update(unset.get(path, ()))
         return payload
 
     def _validate(self, text: str) -> P:
@@ -86,10 +88,6 @@ class Codec(Generic[P]):
             # Leave the values out of the message, since it is logged and they may be confidential.
             faults = "; ".join(f"{'.'.join(map(str, fault['loc']))}: {fault['msg']}" for fault in error.errors())
             raise PayloadError(f"the payload does not match {self._class.__name__}: {faults}") from None
-
-
-def untyped(text: str) -> dict[str, Any]:
-    return {name: value for name, value in json.loads(text).items() if name != UNSET}
 
 
 def _unset(payload: object) -> dict[str, list[str]]:

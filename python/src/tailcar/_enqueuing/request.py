@@ -15,10 +15,10 @@ from .call import Call
 # Both statements return the ids, and for each job CREATED, KNOWN or the word for what conflicts.
 ONE = """select array[job_id], array[coalesce(difference, outcome)] from tailcar_outbox.tailcar_enqueue_one(
     :job_type, cast(cast(:payload as text) as jsonb), :key, :destination, cast(:max_attempts as integer),
-    cast(:max_age as interval), cast(:run_at as timestamptz), null, true)"""
+    cast(:max_age as interval), cast(:run_at as timestamptz), null, true, cast(cast(:unset_fields as text) as jsonb))"""
 MANY = """select coalesce(array_agg(job_id order by ordinality), '{}'),
            coalesce(array_agg(coalesce(difference, outcome) order by ordinality), '{}')
-    from tailcar_outbox.tailcar_write_jobs(cast(cast(:jobs as text) as json)) with ordinality"""
+    from tailcar_outbox.tailcar_insert_jobs(cast(cast(:jobs as text) as json)) with ordinality"""
 LIMITS_GROUPS = """select bool_or(tailcar_outbox.tailcar_limits_groups(name) is not false)
     from json_array_elements_text(cast(cast(:destinations as text) as json)) as name"""
 TRANSACTION_ID: Call[str] = Call("select cast(pg_current_xact_id() as text)", {}, lambda row: row[0], writes=False)
@@ -50,6 +50,7 @@ class JobRequest:
     _max_attempts: int | None
     _max_age: int | None
     _payload: str
+    _unset_fields: str | None
     _key: str | None
     _group: str | None
     _run_at: datetime | None
@@ -60,6 +61,7 @@ class JobRequest:
         return {
             "job_type": self._job_type,
             "payload": self._payload,
+            "unset_fields": self._unset_fields,
             "key": self._key,
             "destination": self._destination,
             "max_attempts": self._max_attempts,
@@ -79,8 +81,9 @@ class JobRequest:
             # Send the time in UTC, since PostgreSQL refuses offsets of 16 hours or more, which Python allows.
             "run_at": self._run_at and self._run_at.astimezone(timezone.utc).isoformat(),
         }
-        # The payload is JSON text already, so it is spliced in instead of being encoded again.
-        return f'{{"payload": {self._payload}, {json.dumps(fields, ensure_ascii=False)[1:]}'
+        # The payload and its unset fields are JSON text already, so they are spliced in instead of being encoded again.
+        unset = f'"unset_fields": {self._unset_fields}, ' if self._unset_fields else ""
+        return f'{{"payload": {self._payload}, {unset}{json.dumps(fields, ensure_ascii=False)[1:]}'
 
     def _id_of_key(self) -> str:
         """Returns the id that the SQL function `tailcar_job_id` derives from the job's key, by which a large batch is sorted.

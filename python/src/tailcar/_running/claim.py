@@ -9,7 +9,6 @@ from datetime import datetime, timezone
 from typing import Any, TypeVar
 
 from .._enqueuing.job_type import JobType
-from .._enqueuing.payload import untyped
 from .._handler import Death, Job
 
 P = TypeVar("P")
@@ -21,7 +20,7 @@ CLAIM = """select action, job_id, token::text, payload::text, key, attempt, max_
              from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[])"""
 # PostgreSQL evaluates this condition first. During a short pause the statement therefore changes nothing, and returns no row.
 CLAIM_UNLESS_PAUSED = f"{CLAIM} where tailcar_outbox.tailcar_short_pause(%s, %s::interval) is null"
-DETAILS = ("job_type", "group", "trace_header", "dead_reason", "last_error", "death")
+DETAILS = ("job_type", "group", "trace_header", "dead_reason", "last_error", "death", "unset_fields")
 PERIODIC_KEY = re.compile(r"cron:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)Z(#\d+)?", re.ASCII)
 
 
@@ -47,17 +46,21 @@ class Claim:
     last_error: str | None = None
     death: dict[str, Any] | None = None
     """The id, reason and error of the dead job, if this job was enqueued for it by `Pipeline.on_failure`. Otherwise `None`."""
+    unset_fields: str | None = None
 
     @classmethod
     def of(cls, row: Sequence[Any]) -> "Claim":
         *columns, more = row
-        return cls(*columns, *map(json.loads(more).get, DETAILS))
+        details = json.loads(more)
+        if unset := details.get("unset_fields"):
+            details["unset_fields"] = json.dumps(unset)
+        return cls(*columns, *map(details.get, DETAILS))
 
     def job(self, job_type: JobType[P]) -> Job[P]:
-        return self._with(job_type._codec.decode(self.payload))
+        return self._with(job_type._codec.decode(self.payload, self.unset_fields))
 
     def untyped_job(self) -> Job[dict[str, Any]]:
-        return self._with(untyped(self.payload))
+        return self._with(json.loads(self.payload))
 
     def _with(self, payload: P) -> Job[P]:
         tick, counts = self._tick(), (self.attempt, self.max_attempts, self.deferrals)

@@ -39,7 +39,7 @@ FRESH_SECONDS = 0.1
 RECONNECT_SECONDS = 1.0
 # `tailcar_renew` skips a job that is locked, as it is while the worker renews its lease. So this statement waits for the lock.
 EXTEND = """select tailcar_outbox.tailcar_renew(array[%(job_id)s], array[%(token)s::uuid], %(lease)s, %(lease)s)
-              from (select from tailcar_outbox.job where job_id = %(job_id)s for no key update) as locked"""
+              from (select from tailcar_outbox.outbox where job_id = %(job_id)s for no key update) as locked"""
 IDLE_TOO_LONG = "25P03"
 IDLE_REMEDY = (
     "PostgreSQL aborts a job's transaction after it is idle for {:g} s: give the handler a longer `timeout`, which extends this "

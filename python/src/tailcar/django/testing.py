@@ -20,11 +20,10 @@ from .._consumer.consumer import FAIL, FINISH_ALONE
 from .._django.project import pipeline_of_tasks
 from .._django.strays import identity_of
 from .._django.tenant import restoring_tenant
-from .._enqueuing.payload import untyped
 from .._errors import Error
 from .._handler import Handler, Job
 from .._log import about
-from .._outcome import DECLARE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations
+from .._outcome import DECLARE, MESSAGE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations
 from .._pipeline import Pipeline
 from .._running import attempt as _attempt
 from .._running import strays as _strays
@@ -38,12 +37,12 @@ from . import Django
 __all__ = ["published", "queued", "run_queued"]
 
 # Selects the pending jobs that this test has enqueued. `now()` is the time at which the test's transaction began.
-NEW = """from tailcar_outbox.job join tailcar_outbox.outbox_event using (job_id, redrive_generation)
-        where job.status = 'PENDING' and job.created_at >= now()"""
-LIST = f"""select job_id, payload::text, job_key, max_attempts, enqueued_at, nullif(group_name, ''), job_type, job.trace_header
+NEW = """from tailcar_outbox.outbox join tailcar_outbox.job using (job_id, job_type, destination)
+        where status = 'PENDING' and job.created_at >= now()"""
+LIST = f"""select job_id, payload::text, job_key, max_attempts, enqueued_at, group_name, job_type, job.trace_header
            {NEW} order by sequence"""
-NEXT = f"""select job_id, job_type, job.destination, body
-           {NEW} and coalesce(ready_at, job.next_attempt_at) <= clock_timestamp() and job_id <> all(%s::text[])
+NEXT = f"""select job_id, job_type, destination, {MESSAGE}
+           {NEW} and next_attempt_at <= clock_timestamp() and job_id <> all(%s::text[])
            order by sequence limit 1"""
 LEASE = timedelta(hours=1)
 
@@ -51,7 +50,7 @@ LEASE = timedelta(hours=1)
 def queued(using: str = DEFAULT_DB_ALIAS) -> list[Job[dict[str, Any]]]:
     """Returns the jobs that have not run yet, including scheduled ones, oldest first. Their payloads are plain JSON."""
     return [
-        Job(job_id, untyped(payload), key, 1, max_attempts, 0, due, group, None, job_type, trace)
+        Job(job_id, json.loads(payload), key, 1, max_attempts, 0, due, group, None, job_type, trace)
         for job_id, payload, key, max_attempts, due, group, job_type, trace in _rows(using, LIST)
     ]
 
