@@ -67,7 +67,7 @@ def _die_before_telling(now, statement):
 def _show(now, server):
     """Prints the documents, what waits to be sent, and what the others have."""
     documents = _sql(now, "select name, state, run from document order by requested_at")
-    waiting = _sql(now, "select destination from tailcar_outbox.outbox_event where status = 'NEW' order by sequence")
+    waiting = _sql(now, "select destination from tailcar_outbox.tailcar_messages where is_unsent order by sequence")
     received = _archive(now, "receive_message", MaxNumberOfMessages=10, VisibilityTimeout=0).get("Messages", [])
     executions = aws.client(now, "stepfunctions").list_executions(stateMachineArn=_output(now, "WorkflowArn"))["executions"]
     with urllib.request.urlopen(f"{server['TEMPORAL_HTTP_ADDRESS']}/api/v1/namespaces/default/workflows") as answer:

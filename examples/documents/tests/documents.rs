@@ -41,7 +41,7 @@ async fn ask(kit: &Kit, revision: i32) -> String {
 
 async fn job(kit: &Kit, revision: i32) -> JobId {
     let found =
-        sqlx::query_scalar("select job_id from tailcar_outbox.job where payload ->> 'revision' = $1::text")
+        sqlx::query_scalar("select job_id from tailcar_outbox.jobs where payload ->> 'revision' = $1::text")
             .bind(revision);
     let id: String = found.fetch_one(&kit.db).await.unwrap();
     id.try_into().unwrap()
@@ -86,7 +86,7 @@ async fn same_request_is_known_and_the_next_revision_is_a_new_run(db: PgPool) {
     assert_eq!(states(&kit).await, ["STARTED", "FAILED"]);
     assert_eq!(kit.count("select count(distinct run) from document").await, 2);
     assert_eq!(
-        kit.count("select count(*) from tailcar_outbox.outbox_event where destination = 'document-archive'")
+        kit.count("select count(*) from tailcar_outbox.integration_event where destination = 'document-archive'")
             .await,
         2
     );

@@ -61,7 +61,7 @@ async fn order_that_is_placed_twice_is_one_job(db: PgPool) {
     assert_eq!(placed(&kit.db, None).await.0, Placed::Known);
 
     assert_eq!(kit.deliver_all().await, 0);
-    assert_eq!(kit.count("select count(*) from tailcar_outbox.job").await, 1);
+    assert_eq!(kit.count("select count(*) from tailcar_outbox.jobs").await, 1);
     let body = "select count(*) from outside_effect where body = 'Thank you for order A-17: 19.05 EUR.'";
     assert_eq!(kit.count(body).await, 1);
 }

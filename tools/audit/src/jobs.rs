@@ -14,12 +14,14 @@ pub struct Balance {
     pub unfinished: i64,
     /// Unfinished jobs under a live lease.
     pub held: i64,
-    /// Unfinished jobs whose event the relay has not sent yet.
+    /// Unfinished jobs whose message the relay has not sent yet.
     pub unsent: i64,
     /// Unfinished jobs whose message was sent. This database does not know whether it still exists.
     pub awaiting_delivery: i64,
-    /// Unfinished jobs that can never be woken, because their current event is missing or DEAD.
+    /// Unfinished jobs that can never be woken, because their message was not sent and is not due to be.
     pub unwakeable: i64,
+    /// Jobs that are not in exactly one of the three state tables, and states that have no job.
+    pub misplaced: i64,
 }
 
 impl Balance {
@@ -28,9 +30,11 @@ impl Balance {
         self.unfinished == 0
     }
 
-    /// Whether `committed = succeeded + dead + unfinished` and every unfinished job can be woken.
+    /// Whether every job has exactly one state, and every unfinished job can be woken.
     pub fn holds(&self) -> bool {
-        self.committed == self.succeeded + self.dead + self.unfinished && self.unwakeable == 0
+        self.committed == self.succeeded + self.dead + self.unfinished
+            && self.misplaced == 0
+            && self.unwakeable == 0
     }
 }
 
@@ -40,26 +44,31 @@ pub async fn balance(db: impl PgExecutor<'_>) -> Result<Balance, Error> {
         Balance,
         r#"
         -- audit::balance
-        with woken as (
-            select job.status,
-                   job.finished_at is null as unfinished,
-                   coalesce(job.lease_until > now(), false) as held,
-                   event.status as event
-              from tailcar_outbox.job
-              left join tailcar_outbox.outbox_event event
-                on event.job_id = job.job_id
-               and event.redrive_generation = job.redrive_generation
-               and event.event_type = job.job_type
+        with state as (
+            select job_id, count(*) as tables
+              from (select job_id from tailcar_outbox.outbox
+                     union all
+                    select job_id from tailcar_outbox.job_success
+                     union all
+                    select job_id from tailcar_outbox.job_death) as state
+             group by job_id
         )
-        select count(*) as "committed!",
-               count(*) filter (where status = 'SUCCEEDED') as "succeeded!",
-               count(*) filter (where status = 'DEAD') as "dead!",
-               count(*) filter (where unfinished) as "unfinished!",
-               count(*) filter (where unfinished and held) as "held!",
-               count(*) filter (where unfinished and event = 'NEW') as "unsent!",
-               count(*) filter (where unfinished and not held and event = 'PUBLISHED') as "awaiting_delivery!",
-               count(*) filter (where unfinished and coalesce(event, 'DEAD') = 'DEAD') as "unwakeable!"
-          from woken
+        select (select count(*) from tailcar_outbox.job) as "committed!",
+               (select count(*) from tailcar_outbox.job_success) as "succeeded!",
+               (select count(*) from tailcar_outbox.job_death) as "dead!",
+               count(*) as "unfinished!",
+               count(*) filter (where lease_until > now()) as "held!",
+               count(*) filter (where sent_at is null) as "unsent!",
+               count(*) filter (where sent_at is not null and (lease_until > now()) is not true) as "awaiting_delivery!",
+               -- A redriven integration event is sent from its own row.
+               count(*) filter (where sent_at is null and send_at is null and not is_parked
+                                  and not exists (select from tailcar_outbox.integration_event as event
+                                                   where event.event_id = outbox.job_id and event.status <> 'DEAD')) as "unwakeable!",
+               (select count(*)
+                  from tailcar_outbox.job
+                  full join state on state.job_id = job.job_id
+                 where job.job_id is null or tables is distinct from 1) as "misplaced!"
+          from tailcar_outbox.outbox
         "#
     )
     .fetch_one(db)
@@ -73,7 +82,7 @@ pub async fn held(db: impl PgExecutor<'_>) -> Result<Vec<String>, Error> {
         r#"
         -- audit::held
         select job_id as "job_id!"
-          from tailcar_outbox.job
+          from tailcar_outbox.outbox
          where lease_until > now()
         "#
     )
@@ -163,7 +172,7 @@ pub async fn jobs_of(db: impl PgExecutor<'_>, ids: Option<&[String]>) -> Result<
         -- audit::jobs
         select job_type as "job_type!", status as "status!", dead_reason, count(*) as "jobs!",
                sum(attempt_count) as "attempts!"
-          from tailcar_outbox.job
+          from tailcar_outbox.jobs
          where $1::text[] is null or job_id = any($1)
          group by job_type, status, dead_reason
          order by job_type, status, dead_reason
@@ -175,7 +184,7 @@ pub async fn jobs_of(db: impl PgExecutor<'_>, ids: Option<&[String]>) -> Result<
     Ok(jobs)
 }
 
-/// Outbox events with the same destination and state.
+/// Jobs' messages and integration events with the same destination and state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Events {
     pub destination: String,
@@ -190,7 +199,11 @@ pub async fn events(db: impl PgExecutor<'_>) -> Result<Vec<Events>, Error> {
         r#"
         -- audit::events
         select destination as "destination!", status as "status!", count(*) as "events!"
-          from tailcar_outbox.outbox_event
+          from (select destination, message_status as status
+                  from tailcar_outbox.jobs
+                 where message_status is not null and job_type <> 'tailcar-event'
+                 union all
+                select destination, status from tailcar_outbox.integration_event) as event
          group by destination, status
          order by destination, status
         "#
@@ -217,7 +230,7 @@ pub async fn latencies(db: impl PgExecutor<'_>) -> Result<Vec<Latency>, Error> {
         -- audit::latencies
         with done as (
             select job_type, (extract(epoch from finished_at - created_at) * 1000)::bigint as took_ms
-              from tailcar_outbox.job
+              from tailcar_outbox.jobs
              where finished_at is not null
         )
         select job_type as "job_type!",
@@ -260,9 +273,12 @@ pub async fn published(db: impl PgExecutor<'_>, limit: i64) -> Result<Vec<Publis
         r#"
         -- audit::published
         select destination as "destination!", body as "body!"
-          from tailcar_outbox.outbox_event
-         where status = 'PUBLISHED'
-         order by published_at desc, sequence desc
+          from (select destination, tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation) as body, sent_at
+                  from tailcar_outbox.tailcar_job_detail
+                 where sent_at is not null and job_type <> 'tailcar-event'
+                 union all
+                select destination, body, published_at from tailcar_outbox.integration_event where status = 'PUBLISHED') as event
+         order by sent_at desc
          limit $1
         "#,
         limit,
@@ -273,7 +289,16 @@ pub async fn published(db: impl PgExecutor<'_>, limit: i64) -> Result<Vec<Publis
 }
 
 /// All of the outbox's tables except `lane`, whose rows change with every run of the relay.
-const OUTBOX_TABLES: [&str; 4] = ["artifact", "collection_window", "job", "outbox_event"];
+const OUTBOX_TABLES: [&str; 8] = [
+    "artifact",
+    "collection_window",
+    "integration_event",
+    "job",
+    "job_artifact",
+    "job_death",
+    "job_success",
+    "outbox",
+];
 const MARKET_TABLES: [&str; 10] = [
     "explanation",
     "mention_bucket",

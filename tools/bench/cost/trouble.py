@@ -94,7 +94,7 @@ def hanging(day: Day, case: Case) -> list[object]:
         first = {int(message): float(at) for message, at in sorted(day.logged("DONE"), key=lambda done: -float(done[1]))}
         done_at = [first.get(HANGING + number) for number in range(1, HEALTHY_SECONDS + 1)]
     else:
-        ends = "select date_part('epoch', finished_at) from job where payload ->> 'wait' = '0.05' order by created_at"
+        ends = "select date_part('epoch', finished_at) from jobs where payload ->> 'wait' = '0.05' order by created_at"
         done_at = [at and float(at) for [at] in day.rows(ends)]
     waits = [(done or time.time()) - sent for sent, done in zip(sent_at, done_at, strict=True)]
     return [sum(map(bool, done_at)), f"{statistics.median(waits):.1f}", round(max(waits))]

@@ -84,7 +84,7 @@ class Day:
         return sql.execute(self._server, f"set search_path = tailcar_outbox, public; {statement}", self._database)
 
     def count(self, condition: str) -> int:
-        return int(self.rows(f"select count(*) from job where {condition}")[0][0])
+        return int(self.rows(f"select count(*) from tailcar_job_detail where {condition}")[0][0])
 
     def enqueue(self, jobs: int, job_type: str, work: Mapping[str, float], attempts: int = 8) -> None:
         arguments = f"'{job_type}', '{json.dumps(work)}', destination => 'work', max_attempts => {attempts}"
@@ -135,7 +135,7 @@ class Day:
             for ended in filter(Future.done, self._running):
                 ended.result()
             if time.monotonic() > deadline:
-                states = self.rows("select status, attempt_count, last_error, count(*) from job group by 1, 2, 3")
+                states = self.rows("select status, attempt_count, last_error, count(*) from jobs group by 1, 2, 3")
                 raise Failed(f"the day has not ended after {seconds} s: {states}. The logs are in {self.folder}")
             time.sleep(1)
 

@@ -53,8 +53,8 @@ class Pipeline:
     def work(self, *destinations: str) -> None:
         """Delivers the message of each open job, in batches as SQS would."""
         for destination in destinations:
-            waiting = """select body from job join outbox_event using (job_id)
-                          where job.destination = :destination and finished_at is null order by sequence"""
+            waiting = """select tailcar_message(1, job_type, job_id, redrive_generation)
+                           from outbox where destination = :destination order by sequence"""
             while bodies := [body for (body,) in self._db.run(waiting, destination=destination)]:
                 for first in range(0, len(bodies), BATCH):
                     self._deliver(destination, bodies[first : first + BATCH])

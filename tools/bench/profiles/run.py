@@ -28,7 +28,7 @@ RELAY_SECOND, INVOCATION, SQS_CALL = 0.125 * 0.0000166667, 0.20e-6 + 2e-6 * 0.50
 POLLS_A_MINUTE, MINUTES_A_MONTH = 15, 30 * 24 * 60
 
 ENQUEUE = "select job_id from tailcar_outbox.tailcar_enqueue_job('tailcar-smoke', '{}', destination => 'receipts')"
-FINISHED = "select date_part('epoch', finished_at) from tailcar_outbox.job where job_id = :job_id"
+FINISHED = "select date_part('epoch', finished_at) from tailcar_outbox.jobs where job_id = :job_id"
 
 
 def run() -> None:

@@ -25,8 +25,8 @@ BACKLOG = 20_000
 LARGE_EVENTS, LARGE_BYTES = 400, 250_000
 
 PUBLISH = "select tailcar_publish('news', repeat('x', :bytes::integer)) from generate_series(1, :events::integer)"
-WAITS = """select percentile_cont('{0.5, 0.99}'::float8[]) within group (order by date_part('epoch', published_at - created_at))
-             from outbox_event"""
+WAITS = """select percentile_cont('{0.5, 0.99}'::float8[]) within group (order by date_part('epoch', sent_at - created_at))
+             from outbox"""
 
 
 def run() -> None:
@@ -82,8 +82,8 @@ class Trial:
 
     @contextmanager
     def _relay(self, linger_s: int) -> Iterator[Function]:
-        self._db.run("truncate job, outbox_event")
+        self._db.run("truncate job, integration_event")
         with sandbox(self._url, self._size_mb, linger_s) as relay:
             yield relay
-        if self._db.run("select from outbox_event where status <> 'PUBLISHED' limit 1"):
+        if self._db.run("select from tailcar_messages where is_unsent limit 1"):
             raise Failed(f"a relay of {self._size_mb} MB has not sent everything")

@@ -27,8 +27,8 @@ COMMIT_LATE = "update late set committed_at = clock_timestamp() where committed_
 WAITS = """
     select case when committed_at is null then floor(date_part('epoch', created_at - :began) / 60)::integer + 1 end,
            percentile_cont('{0.5, 0.99, 1}'::float8[])
-               within group (order by date_part('epoch', published_at - coalesce(committed_at, created_at)))
-      from outbox_event
+               within group (order by date_part('epoch', sent_at - coalesce(committed_at, created_at)))
+      from outbox
       left join late using (job_id)
      group by 1
      order by 1"""
@@ -50,7 +50,7 @@ def run(db: Connection, connect: Callable[[], Connection], url: str, minutes: in
             _flow(db, start + 60 * minute)
         for invocation in invocations:
             invocation.result()
-    if db.run("select from outbox_event where status <> 'PUBLISHED' limit 1"):
+    if db.run("select from outbox where send_at is not null limit 1"):
         raise Failed("the relay has not sent everything")
     rows = [[minute or "late commits", *(f"{1000 * wait:,.0f}" for wait in waits)] for minute, waits in db.run(WAITS, began=began)]
     table(["minute", "ms until sent, median", "99th percentile", "longest"], rows)

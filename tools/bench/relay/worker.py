@@ -29,10 +29,10 @@ PUBLISH = """select tailcar_publish(:queue, repeat('x', 200), ordering_key => ((
                from generate_series(1, :events::integer) as n"""
 ENQUEUE = """select tailcar_enqueue_job('call', '{"milliseconds": 0}', destination => 'news')
                from generate_series(1, :jobs::integer)"""
-SENT_RATE = "select count(*) / date_part('epoch', max(published_at) - min(published_at)) from outbox_event"
-JOB_RATE = "select count(*) / date_part('epoch', max(finished_at) - min(finished_at)) from job"
-UNSENT = "select from outbox_event where status = 'NEW' and destination = :queue limit 1"
-UNFINISHED = "select from job where finished_at is null limit 1"
+SENT_RATE = "select count(*) / date_part('epoch', max(published_at) - min(published_at)) from integration_event"
+JOB_RATE = "select count(*) / date_part('epoch', max(finished_at) - min(finished_at)) from job_success"
+UNSENT = "select from integration_event where status = 'NEW' and destination = :queue limit 1"
+UNFINISHED = "select from outbox limit 1"
 
 
 class Comparison:
@@ -91,7 +91,7 @@ class Comparison:
         return float(self._db.run(JOB_RATE)[0][0])
 
     def _reset(self) -> None:
-        self._db.run("truncate job, outbox_event, lane cascade")
+        self._db.run("truncate job, integration_event, lane cascade")
 
     def _publish(self, first: int, events: int) -> None:
         self._db.run(PUBLISH, queue=QUEUE, first=first, events=events, keys=KEYS)

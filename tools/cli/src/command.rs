@@ -61,6 +61,9 @@ enum Command {
         /// Print the SQL without running it, for Flyway, Alembic, Prisma or Django. No database is needed.
         #[arg(long)]
         print: bool,
+        /// Refuse an upgrade that would block writers for long. `manage.py migrate` passes this, since it runs in deploys.
+        #[arg(long, hide = true)]
+        unattended: bool,
     },
     /// Run a Python pipeline for development against DATABASE_URL, until you press Ctrl-C.
     ///
@@ -184,8 +187,10 @@ async fn run(Arguments { stack, account, database, json, table, command }: Argum
         Command::Migrate { .. } if stack.is_some() => {
             return Err("a stack has its own migrator; omit --stack to migrate DATABASE_URL".into());
         }
-        Command::Migrate { print: true } => output::write(tailcar::migration_sql())?,
-        Command::Migrate { print: false } => Database::from_environment(&account).await?.migrate().await?,
+        Command::Migrate { print: true, .. } => output::write(tailcar::migration_sql())?,
+        Command::Migrate { unattended, .. } => {
+            Database::from_environment(&account).await?.migrate(unattended).await?
+        }
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Arguments::parser(), "tailcar", &mut script);

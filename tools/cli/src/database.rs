@@ -110,11 +110,12 @@ impl Database {
         Ok(())
     }
 
-    pub async fn migrate(&self) -> Result<(), Error> {
+    /// Unless it is `unattended`, this also runs an upgrade that blocks writers for long.
+    pub async fn migrate(&self, unattended: bool) -> Result<(), Error> {
         match self.keeper.connect(CONNECT_TIMEOUT).await {
             Ok(connection) => connection.close().await?,
             // The server was reached but has refused the login, perhaps because the database does not exist.
-            // `tailcar::migrate` below then says what to do.
+            // The migrator below then says what to do.
             Err(login::Error::Connect(error)) if is_from_server(&error) => {}
             Err(error) => return Err(self.cannot_connect(&error)),
         }
@@ -125,7 +126,11 @@ impl Database {
         let waits = Targets::new().with_target("tailcar::database::session", Level::WARN);
         let lines = tracing_subscriber::fmt().with_writer(std::io::stderr).without_time().with_target(false);
         lines.with_level(false).finish().with(waits).try_init()?;
-        let migrated = tailcar::migrate(self.pool()).await?;
+        let migrated = if unattended {
+            migrate::install(self.pool()).await?
+        } else {
+            migrate::install_however_long(self.pool()).await?
+        };
         for migration in &migrated.applied {
             output::line(format_args!("applied {migration}"))?;
         }

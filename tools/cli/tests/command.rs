@@ -53,7 +53,7 @@ async fn outbox_is_installed_and_its_dead_job_redriven_without_a_stack(db: PgPoo
     assert_says(tailcar(&url, "status"), 2, "check DATABASE_URL, and if it is correct, install one");
     assert_says(tailcar(&url, "migrate"), 0, "_writer to that_user");
     let job = testkit::jobs::queued_job(&db).await;
-    let die = "update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
+    let die = "select count(tailcar_outbox.tailcar_record_death(outbox, 'BOUNCED', null)) from tailcar_outbox.outbox";
     sqlx::query(die).execute(&db).await.unwrap();
     assert_says(tailcar(&url, "dead"), 1, "BOUNCED");
     assert_says(
@@ -120,10 +120,13 @@ async fn jobs_are_found_and_steered_by_their_key_and_each_action_is_recorded(db:
 #[testkit::test(OwnSchema)]
 async fn search_that_fails_is_an_error_unless_the_name_is_that_of_a_cause(db: PgPool) {
     let job = testkit::jobs::queued_job(&db).await;
-    let die = "update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()
-               returning tailcar_outbox.tailcar_cause(destination, dead_reason, last_error)";
+    let die = "select tailcar_outbox.tailcar_cause(dead.destination, dead.dead_reason, dead.last_error)
+                 from tailcar_outbox.outbox, tailcar_outbox.tailcar_record_death(outbox, 'BOUNCED', null) as dead";
     let cause: String = sqlx::query_scalar(die).fetch_one(&db).await.unwrap();
-    sqlx::query("alter table tailcar_outbox.job drop column job_key").execute(&db).await.unwrap();
+    sqlx::query("alter view tailcar_outbox.tailcar_job_detail rename job_key to other")
+        .execute(&db)
+        .await
+        .unwrap();
     let url = db.connect_options().to_url_lossy().to_string();
 
     for name in ["user:17", "17", &job.as_str()[..12]] {
@@ -135,10 +138,11 @@ async fn search_that_fails_is_an_error_unless_the_name_is_that_of_a_cause(db: Pg
 #[testkit::test(OwnSchema)]
 async fn copy_is_named_wherever_its_original_could_be_run_again(db: PgPool) {
     let dead = "select tailcar_enqueue_job('payout', key => 'payout:' || n) from generate_series(1, 3) as n;
-                update job set status = 'DEAD', dead_reason = 'REFUSED', finished_at = now()";
+                select count(tailcar_outbox.tailcar_record_death(outbox, 'REFUSED', null)) from tailcar_outbox.outbox";
     let url = url_after(&db, dead).await;
     assert_says(tailcar(&url, "copy payout:2 --why urgent --yes"), 0, "copied");
-    let copy = sqlx::query_scalar("select left(job_id, 12) || ' (queued)' from job where status = 'PENDING'");
+    let copy =
+        sqlx::query_scalar("select left(job_id, 12) || ' (queued)' from jobs where status = 'PENDING'");
     let copy: String = copy.fetch_one(&db).await.unwrap();
 
     for arguments in [
@@ -150,7 +154,7 @@ async fn copy_is_named_wherever_its_original_could_be_run_again(db: PgPool) {
         assert_says(tailcar(&url, &format!("{arguments} --table")), 0, &copy);
     }
 
-    let still_dead = sqlx::query_scalar::<_, String>("select job_key from job where status = 'DEAD'");
+    let still_dead = sqlx::query_scalar::<_, String>("select job_key from jobs where status = 'DEAD'");
     assert_eq!(still_dead.fetch_all(&db).await.unwrap(), ["payout:2"]);
 }
 
@@ -217,7 +221,7 @@ async fn error_of_the_database_ends_with_its_message(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn habitual_spellings_are_accepted_or_get_a_suggestion(db: PgPool) {
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'bounced');
-                update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BAD', finished_at = now()";
+                select count(tailcar_outbox.tailcar_record_death(outbox, 'BAD', null)) from tailcar_outbox.outbox";
     let url = url_after(&db, dead).await;
 
     for (arguments, code, words) in [
@@ -251,7 +255,8 @@ async fn pause_takes_its_length_with_or_without_a_unit(db: PgPool) {
 async fn dry_run_prints_the_preview_of_any_action_and_changes_nothing_even_with_yes(db: PgPool) {
     let jobs = "select tailcar_outbox.tailcar_enqueue_job('mail', key => key, run_at => now() + interval '1 day')
                   from unnest('{waits, bounced}'::text[]) as key;
-                update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BAD', finished_at = now() where job_key = 'bounced'";
+                select count(tailcar_outbox.tailcar_record_death(outbox, 'BAD', null)) from tailcar_outbox.outbox
+                 where job_id in (select job_id from tailcar_outbox.job where job_key = 'bounced')";
     let url = url_after(&db, jobs).await;
 
     for action in ["redrive", "dismiss", "delete", "copy", "cancel", "run-now"] {

@@ -173,6 +173,7 @@ mod tests {
         let broken: [(&str, Break); 12] = [
             ("wrong cause", |evidence| evidence.causes = (2, 1)),
             ("unfinished job", |evidence| (evidence.balance.unfinished, evidence.balance.succeeded) = (1, 7)),
+            ("job with two states", |evidence| evidence.balance.misplaced += 1),
             ("job that cannot be woken", |evidence| evidence.balance.unwakeable += 1),
             ("job never enqueued", |evidence| evidence.absent += 1),
             ("mention counted twice", |evidence| evidence.miscounted.mention_buckets += 1),

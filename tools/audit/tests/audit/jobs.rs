@@ -8,8 +8,8 @@ use serde_json::json;
 use sqlx::PgPool;
 use tailcar::attempt::claim::{Claim, JobRef, claim_batch};
 use tailcar::attempt::finish::complete;
-use tailcar::attempt::give_back::ClaimEnd;
-use tailcar::attempt::give_back::bury;
+use testkit::give_back::ClaimEnd;
+use testkit::give_back::bury;
 use tailcar::{DeadReason, Identity, JobId, JobType, NewJob, enqueue};
 use testkit::windows::{first_minute, opened};
 
@@ -35,7 +35,7 @@ async fn claimed(db: &PgPool, number: i64) -> Claim {
 }
 
 async fn publish(db: &PgPool) {
-    sqlx::query!("update tailcar_outbox.outbox_event set status = 'PUBLISHED', published_at = now() where status = 'NEW'")
+    sqlx::query("update tailcar_outbox.outbox set sent_at = now(), send_at = null where sent_at is null")
         .execute(db)
         .await
         .unwrap();
@@ -59,44 +59,47 @@ async fn balance_counts_every_job_once_where_it_stands(db: PgPool) {
         dead: 1,
         unfinished: 3,
         held: 1,
-        unsent: 2,
+        unsent: 1,
         awaiting_delivery: 1,
         unwakeable: 0,
+        misplaced: 0,
     };
     assert_eq!(counted, expected);
     assert!(counted.holds() && !counted.is_settled());
 }
 
 #[testkit::test(Market)]
-async fn job_that_no_event_can_wake_breaks_the_balance(db: PgPool) {
+async fn job_that_no_message_can_wake_breaks_the_balance(db: PgPool) {
     commit(&db, 0..2).await;
-    let job_id = identity(0).job_id();
-    sqlx::query!("delete from tailcar_outbox.outbox_event where job_id = $1", job_id.as_str())
-        .execute(&db)
-        .await
-        .unwrap();
-    let other = identity(1).job_id();
-    sqlx::query!(
-        "update tailcar_outbox.outbox_event set status = 'DEAD', dead_reason = 'MESSAGE_TOO_LARGE' where job_id = $1",
-        other.as_str()
-    )
-    .execute(&db)
-    .await
-    .unwrap();
+    let forget = sqlx::query("update tailcar_outbox.outbox set send_at = null where job_id = $1");
+    forget.bind(identity(0).job_id().as_str()).execute(&db).await.unwrap();
 
     let counted = balance(&db).await.unwrap();
 
-    assert_eq!(counted.unwakeable, 2);
+    assert_eq!(counted.unwakeable, 1);
     assert!(!counted.holds());
 }
 
 #[testkit::test(Market)]
-async fn event_of_an_older_generation_wakes_nobody(db: PgPool) {
-    commit(&db, 0..1).await;
-    publish(&db).await;
-    sqlx::query!("update tailcar_outbox.job set redrive_generation = 1").execute(&db).await.unwrap();
+async fn jobs_with_two_states_or_none_break_the_balance_though_the_sum_is_right(db: PgPool) {
+    commit(&db, 0..3).await;
+    assert_eq!(complete(&db, &[&claimed(&db, 0).await]).await.unwrap().len(), 1);
+    let misplace = sqlx::query("update tailcar_outbox.job_success set job_id = $1");
+    misplace.bind(identity(1).job_id().as_str()).execute(&db).await.unwrap();
 
-    assert_eq!(balance(&db).await.unwrap().unwakeable, 1);
+    let counted = balance(&db).await.unwrap();
+
+    assert_eq!(counted.committed, counted.succeeded + counted.unfinished);
+    assert_eq!(counted.misplaced, 2);
+    assert!(!counted.holds());
+}
+
+#[testkit::test(Market)]
+async fn state_without_a_job_breaks_the_balance(db: PgPool) {
+    commit(&db, 0..1).await;
+    sqlx::query("update tailcar_outbox.outbox set job_id = 'other'").execute(&db).await.unwrap();
+
+    assert_eq!(balance(&db).await.unwrap().misplaced, 2);
 }
 
 #[testkit::test(Market)]
@@ -144,5 +147,5 @@ async fn digest_changes_with_a_row_and_only_then(db: PgPool) {
 
     let after = digests(&db).await.unwrap();
     let changed = before.iter().zip(&after).filter(|(one, other)| one != other).map(|(one, _)| one.table);
-    assert_eq!(changed.collect::<Vec<_>>(), ["job"]);
+    assert_eq!(changed.collect::<Vec<_>>(), ["outbox"]);
 }

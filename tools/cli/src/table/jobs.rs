@@ -119,7 +119,6 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
     let seen = &with_exact_state(seen);
     let (row, state) = (&seen["job"], seen.get("state").unwrap_or(&seen["job"]["status"]));
     let turn = Turn::deserialize(&seen["turn"]).ok();
-    let due_at = row.get("ready_at").filter(|due_at| !due_at.is_null()).unwrap_or(&row["next_attempt_at"]);
     let death = row["death"].is_object().then(|| linked(&row["death"], "reason"));
     let job = json!({
         "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
@@ -128,7 +127,7 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         "waiting_ahead": seen["turn"]["ahead"].as_i64().map(|jobs| format!("{jobs}{}", if jobs >= COUNT_MAX { "+" } else { "" })),
         "destination_resumes_at": pause.filter(|_| row["finished_at"].is_null()),
         "reason": row["dead_reason"], "attempts": row["attempt_count"], "created_at": row["created_at"],
-        "due_at": row["finished_at"].is_null().then_some(due_at), "started_at": seen["started_at"],
+        "due_at": row["finished_at"].is_null().then_some(&row["next_attempt_at"]), "started_at": seen["started_at"],
         "finished_at": row["finished_at"], "ran_ms": row["ran_ms"], "copied_to": all_linked(&seen["copies"]),
         "failure_job": all_linked(&seen["failure_jobs"]), "failure_job_of": death,
         "payload": row["payload"].as_str().map(shortened),

@@ -21,7 +21,7 @@ async fn count(db: &PgPool, query: &'static str) -> i64 {
 async fn all_goes_on_after_the_first_thousand_and_only_if_asked(db: PgPool) {
     let url = outbox_with(&db, 2_100).await;
     let cancel = "cancel --destination mail --state queued --why unwanted --yes";
-    let waiting = "select count(*) from tailcar_outbox.job where finished_at is null";
+    let waiting = "select count(*) from tailcar_outbox.jobs where finished_at is null";
 
     assert_says(tailcar(&url, cancel), 0, "add --all for the rest");
     assert_eq!(count(&db, waiting).await, 1_100);
@@ -32,10 +32,10 @@ async fn all_goes_on_after_the_first_thousand_and_only_if_asked(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn interrupted_redrive_is_finished_by_the_same_command_and_takes_no_job_twice(db: PgPool) {
     let url = outbox_with(&db, 1_200).await;
-    let die = "update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
+    let die = "select count(tailcar_outbox.tailcar_record_death(outbox, 'BOUNCED', null)) from tailcar_outbox.outbox";
     sqlx::query(die).execute(&db).await.unwrap();
     let redrive = "redrive --destination mail --all --why fixed --yes";
-    let redriven_once = "select count(*) from tailcar_outbox.job where redrive_generation = 1";
+    let redriven_once = "select count(*) from tailcar_outbox.tailcar_job_detail where redrive_generation = 1";
 
     // At this rate it waits for ten seconds after the first fifty.
     let mut command = Command::new(env!("CARGO_BIN_EXE_tailcar"));
@@ -56,9 +56,9 @@ async fn interrupted_redrive_is_finished_by_the_same_command_and_takes_no_job_tw
 #[testkit::test(OwnSchema)]
 async fn search_says_how_far_back_it_has_looked_and_all_goes_on_to_the_end(db: PgPool) {
     let url = outbox_with(&db, 1_100).await;
-    let history = "update tailcar_outbox.job set status = 'SUCCEEDED', attempt_count = 1, last_error = 'for ada',
-                          finished_at = '2026-03-02Z'::timestamptz - n * interval '1 s'
-                     from (select job_id as id, row_number() over () as n from tailcar_outbox.job) as numbered where job_id = id";
+    testkit::jobs::succeed_where(&db, "true").await;
+    let history = "update tailcar_outbox.job_success set last_error = 'for ada', finished_at = '2026-03-02Z'::timestamptz - n * interval '1 s'
+                     from (select job_id as id, row_number() over () as n from tailcar_outbox.jobs) as numbered where job_id = id";
     sqlx::query(history).execute(&db).await.unwrap();
     let listed = |arguments| tailcar(&url, arguments).1.matches("\"job_id\"").count();
 
@@ -75,7 +75,7 @@ async fn search_says_how_far_back_it_has_looked_and_all_goes_on_to_the_end(db: P
 async fn owner_copies_and_deletes_without_a_setting(db: PgPool) {
     let url = outbox_with(&db, 0).await;
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => e'order:1\\033[2J');
-                update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
+                select count(tailcar_outbox.tailcar_record_death(outbox, 'BOUNCED', null)) from tailcar_outbox.outbox";
     sqlx::raw_sql(dead).execute(&db).await.unwrap();
     let run = |arguments: &str| tailcar(&url, &arguments.replace("KEY", "order:1\u{1b}[2J"));
 
@@ -104,7 +104,7 @@ async fn operator_who_is_not_the_owner_needs_the_setting(db: PgPool) {
     tailcar::migrate(&db).await.unwrap();
     let url = outbox_with(&db, 0).await;
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:1');
-                update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
+                select count(tailcar_outbox.tailcar_record_death(outbox, 'BOUNCED', null)) from tailcar_outbox.outbox";
     sqlx::raw_sql(dead).execute(&db).await.unwrap();
     let role: String =
         sqlx::query_scalar("select tailcar_outbox.tailcar_role('operator')").fetch_one(&db).await.unwrap();
@@ -154,22 +154,21 @@ async fn audit_log_s_json_says_so_too(db: PgPool) {
 async fn all_reaches_every_finished_job_whatever_fills_its_first_list(db: PgPool) {
     let url = outbox_with(&db, 0).await;
     let enqueue = "select count(tailcar_outbox.tailcar_enqueue_job('mail', key => 'ada:' || n)) from generate_series(1, 1100) n;
-                   select tailcar_outbox.tailcar_enqueue_job('mail', '{\"to\": \"ada:\"}', key => 'old');
-                   update tailcar_outbox.job set status = 'SUCCEEDED', attempt_count = 1, finished_at = '2026-03-01Z'
-                    where job_key = 'old'";
+                   select tailcar_outbox.tailcar_enqueue_job('mail', '{\"to\": \"ada:\"}', key => 'old')";
     sqlx::raw_sql(enqueue).execute(&db).await.unwrap();
-    let die =
-        "status = 'DEAD', dead_reason = 'NO', finished_at = now() - substr(job_key, 5)::int * interval '1 s'";
+    testkit::jobs::succeed_where(&db, "job_id in (select job_id from job where job_key = 'old')").await;
+    let die = "select count(tailcar_record_death(outbox, 'NO', null)) from outbox;
+               update job_death set finished_at = now() - substr(job_key, 5)::int * interval '1 s'
+                 from jobs where job.job_id = job_death.job_id";
 
     // The jobs are unfinished, dead, and dead since one instant. A list cannot go on among the first and the last, but a
     // search for a text can.
     for (change, listed, words) in [
-        ("status = 'PENDING'", 1_001, "not all unfinished jobs"),
+        ("update job_success set finished_at = '2026-03-01Z'", 1_001, "not all unfinished jobs"),
         (die, 1_101, "ada:1100"),
-        ("finished_at = now()", 1_001, "There are more: narrow the search."),
+        ("update job_death set finished_at = now()", 1_001, "There are more: narrow the search."),
     ] {
-        let change = format!("update tailcar_outbox.job set {change} where job_key <> 'old'");
-        sqlx::raw_sql(sqlx::AssertSqlSafe(change.clone())).execute(&db).await.unwrap();
+        sqlx::raw_sql(change).execute(&db).await.unwrap();
         for (search, listed, words) in
             [("--contains ada:", 1_101, "ada:1100"), ("--type mail", listed, words)]
         {

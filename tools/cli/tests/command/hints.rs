@@ -7,7 +7,7 @@ use crate::{assert_says, tailcar, tailcar_in, url_after};
 
 async fn two_dead_mails(db: &PgPool) -> String {
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => name) from unnest(array['ada', 'bob']) as name;
-                update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
+                select count(tailcar_outbox.tailcar_record_death(outbox, 'BOUNCED', null)) from tailcar_outbox.outbox";
     let url = url_after(db, dead).await;
     tailcar::relay::lease::declare(db, &["mail".to_owned()]).await.unwrap();
     url
@@ -125,7 +125,7 @@ async fn only_a_check_fails_on_a_missing_worker_or_names_a_lock_as_a_problem(db:
     let workers = on_a_terminal(&url, "workers");
     assert!(["web [2J", "stopped", "v41", "mail=4"].iter().all(|cell| workers.contains(cell)), "{workers}");
 
-    let later = "update tailcar_outbox.job set enqueued_at = now() - interval '1 min'";
+    let later = "update tailcar_outbox.outbox set enqueued_at = now() - interval '1 min'";
     sqlx::raw_sql(later).execute(&db).await.unwrap();
     assert_says(tailcar(&url, "status"), 0, "No worker runs mail");
     assert_says(tailcar(&url, "status --check"), 1, "No worker runs mail");

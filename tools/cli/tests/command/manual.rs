@@ -49,7 +49,7 @@ async fn dead_jobs_their_redrive_and_a_stranded_job_look_as_in_the_manual(db: Pg
     }
     work_until(&db, || orders(false), 3, "DEAD").await;
     // The preview lists them in the order of their deaths.
-    let in_order = "update tailcar_outbox.job set finished_at = created_at";
+    let in_order = "update tailcar_outbox.job_death set finished_at = enqueued_at";
     sqlx::query(in_order).execute(&db).await.unwrap();
 
     assert_shown(&url, "operating", "status");
@@ -87,7 +87,7 @@ async fn job_behind_a_dead_one_looks_as_in_the_manual(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn pause_and_a_redrive_of_thousands_look_as_in_the_manual(db: PgPool) {
     let dead = "select count(tailcar_outbox.tailcar_enqueue_job('mail')) from generate_series(1, 1100);
-                update tailcar_outbox.job set status = 'DEAD', dead_reason = 'BOUNCED', finished_at = now()";
+                select count(tailcar_outbox.tailcar_record_death(outbox, 'BOUNCED', null)) from tailcar_outbox.outbox";
     let url = url_after(&db, dead).await;
     tailcar::relay::lease::declare(&db, &["mail".to_owned()]).await.unwrap();
 
@@ -126,7 +126,7 @@ async fn work_until(
     jobs: i64,
     status: &str,
 ) {
-    let count = "select count(*) from tailcar_outbox.job where status::text = $1";
+    let count = "select count(*) from tailcar_outbox.jobs where status::text = $1";
     let ended = async {
         while sqlx::query_scalar::<_, i64>(count).bind(status).fetch_one(db).await.unwrap() < jobs {
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -14,9 +14,8 @@ const KEY: &str = "a key: with + & = % and 32 signs";
 const PAUSE: &str = "action=pause&seconds=60&destination=mail&why=test";
 const JOBS: &str = r#"insert into tailcar_outbox.lane (destination) values ('mail');
     select tailcar_outbox.tailcar_enqueue_in_group('acme', 'mail', key => key) from unnest('{waits, dead}'::text[]) as key;
-    update tailcar_outbox.job
-       set status = 'DEAD', dead_reason = 'NO', finished_at = now(), last_error = '<form method="post">kept</form>'
-     where job_key = 'dead'"#;
+    select count(tailcar_outbox.tailcar_record_death(outbox, 'NO', '<form method="post">kept</form>')) from tailcar_outbox.outbox
+     where job_id in (select job_id from tailcar_outbox.job where job_key = 'dead')"#;
 
 struct Console {
     process: Child,
