@@ -56,12 +56,11 @@ create function wait_at_gate() returns trigger language plpgsql security definer
     while exists (select from public.gate where moment = tg_name) loop perform pg_sleep(0.05); end loop;
     return null;
 end $$;
-create trigger "before" after update on tailcar_outbox.job
-    for each row when (new.status = 'SUCCEEDED') execute function wait_at_gate();
+create trigger "before" after insert on tailcar_outbox.job_success for each row execute function wait_at_gate();
 create constraint trigger during after update on account initially deferred for each row execute function wait_at_gate();
 """
 AT_GATE = "select exists (select from pg_stat_activity where wait_event = 'PgSleep')"
-DONE = "select status = 'SUCCEEDED' from tailcar_outbox.job"
+DONE = "select status = 'SUCCEEDED' from tailcar_outbox.jobs"
 MIGRATORS = {
     "Alembic": f"""{ENGINE}
 from alembic import migration, operations
@@ -119,7 +118,7 @@ class TestDrivers:
         said = service.run("sh", "-c", 'TAILCAR_WAKE_URL=http://127.0.0.1:1/0/wake "$0" 2>&1', service.build("shop"))
 
         assert said.count("TAILCAR_WAKE_URL requires the `lambda` feature") == 1
-        jobs = "select json_object_agg(job_key, json_build_array(payload, destination, max_attempts)) from tailcar_outbox.job"
+        jobs = "select json_object_agg(job_key, json_build_array(payload, destination, max_attempts)) from tailcar_outbox.jobs"
         job = [{"user_id": USER_ID}, "mail", 3]
         assert service.value(jobs) == dict.fromkeys(("sqlx", "tokio-postgres", "sea-orm", "diesel"), job)
 
@@ -151,7 +150,7 @@ class TestDrivers:
                 with running([worker, driver], env=service.environment):
                     until(lambda: service.value(DONE))
 
-                ended = service.value("select json_build_array(cents, attempt_count) from account, tailcar_outbox.job")
+                ended = service.value("select json_build_array(cents, attempt_count) from account, tailcar_outbox.jobs")
                 assert ended == [500, 2 if moment == "before" else 1]
 
     @pytest.mark.parametrize("tool", MIGRATORS)

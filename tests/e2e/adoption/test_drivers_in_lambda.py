@@ -51,10 +51,9 @@ JOBS = 3
 ENQUEUE = f"""
     delete from tailcar_outbox.job; delete from account; insert into account values (17);
     select tailcar_outbox.tailcar_enqueue_job('bonus', jsonb_build_object('user_id', 17)) from generate_series(1, {JOBS})"""
-MESSAGES = """
-    select json_agg(json_build_object(
-               'version', 1, 'event_id', event_id, 'event_type', 'bonus', 'job_id', job_id, 'redrive_generation', 0))
-      from tailcar_outbox.outbox_event join tailcar_outbox.job using (job_id)"""
+MESSAGES = (
+    "select json_agg(tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)::json) from tailcar_outbox.outbox"
+)
 
 
 def test_every_rust_driver_logs_in_with_a_secret_or_a_token_and_with_or_without_tls(servers, scratch, clone, subtests):
@@ -77,7 +76,7 @@ def test_every_rust_driver_logs_in_with_a_secret_or_a_token_and_with_or_without_
                 with runtime.emulated(program, environment, folder / "consumer") as consumer:
                     response = consumer({"Records": records})
 
-                assert service.value("select json_agg(last_error) from tailcar_outbox.job") == [None] * JOBS
+                assert service.value("select json_agg(last_error) from tailcar_outbox.jobs") == [None] * JOBS
                 assert (response, service.value("select cents from account")) == ({"batchItemFailures": []}, 500 * JOBS)
 
     secret = postgres.secret(server, service.database)

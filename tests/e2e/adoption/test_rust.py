@@ -17,7 +17,7 @@ from .service import FILES, TUTORIAL
 
 WORKERS = PROJECT / "docs/workers.md"
 JOBS = 1000
-FINISHED = "select count(*) from tailcar_outbox.job where status = 'SUCCEEDED'"
+FINISHED = "select count(*) from tailcar_outbox.jobs where status = 'SUCCEEDED'"
 
 
 class TestReadme:
@@ -119,7 +119,7 @@ class TestTutorial:
 
         assert service.value("select array_agg(distinct cents) from account") == [500]
         assert service.value("select count(*) from tailcar_outbox.job") == total
-        interrupted = f"select count(*) from tailcar_outbox.job where attempt_count > 1 and created_at > '{began}'"
+        interrupted = f"select count(*) from tailcar_outbox.jobs where attempt_count > 1 and created_at > '{began}'"
         assert service.value(interrupted) > 0, "no kill hit a running job"
         assert service.value("select array_agg(title) from job") == ["plumber"]
         subprocess.check_call(self.migrate, env={"DATABASE_URL": service.url})

@@ -60,7 +60,7 @@ class TestStack:
         stack = self.now | deploy.describe(self.now, {}, "shop-jobs")
         inbox = alarms.subscribe(stack, "shop-jobs")
         [[job]] = self.rows("production", BONUS)
-        self.relay_until(stack, "select from tailcar_outbox.job where dead_reason = 'NO_ACCOUNT'")
+        self.relay_until(stack, "select from tailcar_outbox.jobs where dead_reason = 'NO_ACCOUNT'")
 
         message = alarms.after_monitor(stack, inbox, "DeadJobs")
 
@@ -73,7 +73,7 @@ class TestStack:
     def periodic_job_runs(self):
         stack = self.now | deploy.describe(self.now, {}, "shop-jobs")
         aws.invoke_or_fail(stack, stack["functions"]["reconciler"], {})
-        self.relay_until(stack, "select from tailcar_outbox.job where starts_with(job_key, 'cron:') and status = 'SUCCEEDED'")
+        self.relay_until(stack, "select from tailcar_outbox.jobs where starts_with(job_key, 'cron:') and status = 'SUCCEEDED'")
         aws.invoke_or_fail(stack, stack["functions"]["reconciler"], {})
         assert self.rows("production", TICK_GAPS) == [[60]]
 

@@ -36,11 +36,11 @@ class Backlog:
         self._waiting_work()
 
     def states(self) -> dict[str, str]:
-        found = dict(self.stack.rows("select job_id, coalesce(dead_reason, status) from job"))
+        found = dict(self.stack.rows("select job_id, coalesce(dead_reason, status) from jobs"))
         return {name: found[job] for name, job in self.jobs.items()}
 
     def event_states(self, queue: str) -> dict[str, str]:
-        found = dict(self.stack.rows("select event_id, status from outbox_event"))
+        found = dict(self.stack.rows("select event_id, status from integration_event"))
         return {name: found[event] for name, event in self.events[queue].items()}
 
     def repeat(self) -> None:
@@ -68,7 +68,7 @@ class Backlog:
 
     def _use_up_waits_for_a_release(self) -> None:
         """A job with an unreadable payload dies only after those."""
-        self.stack.rows("update job set unrunnable_count = 85 where last_ending = 'bad_payload'")
+        self.stack.rows("update outbox set unrunnable_count = 85 where last_ending = 'bad_payload'")
         self.stack.elapse("1 minute")
         self.stack.work()
 
@@ -85,7 +85,7 @@ class Backlog:
         self._add_news("retry")
         for name in ("exhausted", "redriven"):
             self._add_news(name)
-            self.stack.rows(f"update job set max_attempts = 1 where job_id = '{self.jobs[name]}'")
+            self.stack.rows(f"update outbox set max_attempts = 1 where job_id = '{self.jobs[name]}'")
         self.stack.rows("alter table news_item add constraint outage check (false) not valid")
         self.stack.work()
         self.stack.rows("alter table news_item drop constraint outage")
@@ -117,7 +117,7 @@ class Backlog:
         self.stack.request("inbox", "/v1/news?dataset=us8", session.feed_with(self._key(name)), "application/feed+json")
 
     def _newest_job(self, job_type: str) -> str:
-        return str(self.stack.rows(f"select job_id from job where job_type = '{job_type}' order by created_at desc")[0][0])
+        return str(self.stack.rows(f"select job_id from jobs where job_type = '{job_type}' order by created_at desc")[0][0])
 
     def _enqueue(self, name: str, outcome: str = "CREATED", **options: object) -> None:
         identity = {"name": self._key(name), "amount": -7}

@@ -59,7 +59,7 @@ class Bank:
 
     def states(self) -> dict[str, int]:
         return dict(
-            self.rows("select job_type || ' ' || coalesce(dead_reason, tailcar_job_state(job_id)), count(*) from job group by 1")
+            self.rows("select job_type || ' ' || coalesce(dead_reason, tailcar_job_state(job_id)), count(*) from jobs group by 1")
         )
 
 

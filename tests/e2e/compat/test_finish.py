@@ -3,6 +3,8 @@
 The functions and the service log in with the roles that they had.
 """
 
+from collections import defaultdict
+
 import pytest
 
 from e2e.support.programs import until
@@ -23,12 +25,20 @@ def releases(program):
     return pytest.mark.parametrize("release", [pytest.param(each, id=each.commit, marks=marks[each]) for each in marks])
 
 
-def deliver_old_messages(stack, release, program):
-    """Delivers each message that the release has sent, whether or not it had been handled."""
-    recorded = stored.messages(release, program)
+def restore(release, program, server):
+    """Returns the bodies of the messages that the release has sent, by destination, whether or not they had been handled."""
+    stored.restore(release, program, server)
+    sent = defaultdict(list)
+    for destination, messages in stored.messages(release, program).items():
+        sent[destination] += [message["Body"] for message in messages]
+    for event in snapshot.rows(server)["outbox_event"]:
+        sent[event["destination"]] += [event["body"]] * (event["status"] == "PUBLISHED")
+    return sent
+
+
+def deliver_old_messages(stack, sent):
     for destination in stack.now["queues"]:
-        sent = stack.rows(f"select body from outbox_event where destination = '{destination}' and status = 'PUBLISHED'")
-        stack.deliver(destination, [message["Body"] for message in recorded.get(destination, [])] + [body for (body,) in sent])
+        stack.deliver(destination, sent[destination])
 
 
 def repair_and_work(stack, after):
@@ -44,23 +54,23 @@ def take_events(stack, queue):
 
 @releases("market")
 def test_market_finishes_its_jobs_and_events(servers, release):
-    stored.restore(release, "market", server := servers.now["postgres"])
+    sent = restore(release, "market", server := servers.now["postgres"])
     stack = MarketStack(servers.now, servers.folder, LAST.source())
     clock.rewind(server)
     for key, digest in stack.rows("select key, sha256 from artifact"):
         stack.client("s3").put_object(Bucket=stack.now["bucket"], Key=key, Body=stored.objects()[digest].encode())
     dead = stack.rows("""
-        select job_id from job
+        select job_id from jobs
          where status = 'DEAD' and dismissed_at is null and (dead_reason = 'ATTEMPTS_EXHAUSTED' or job_type = 'tailcar-event')""")
     assert len(dead) == 3
 
-    deliver_old_messages(stack, release, "market")
+    deliver_old_messages(stack, sent)
     stack.tailcar("redrive", *(job_id for (job_id,) in dead), "--stack=tailcar", "--why=repaired", "--rate=100", "--yes")
     stack.work()
     for _ in ("the jobs", "their follow-up jobs"):
         repair_and_work(stack, after="1 hour")
 
-    left = stack.rows("select distinct dead_reason from job where status <> 'SUCCEEDED' and dismissed_at is null")
+    left = stack.rows("select distinct dead_reason from jobs where status <> 'SUCCEEDED' and dismissed_at is null")
     assert sorted(left) == [["BAD_PAYLOAD"], ["EXPIRED"], ["STALE"]]
     for queue in stack.event_queues:
         assert sorted(take_events(stack, queue)) == ["dead", "redriven", "unsent"]
@@ -68,27 +78,27 @@ def test_market_finishes_its_jobs_and_events(servers, release):
     name = "Apple Inc" if release == FIRST else "Apple"
     mentions = stack.count(f"select count(*) from news_revision where title like '{name} %'")
     assert stack.count("select sum(mentions) from mention_bucket") == mentions
-    assert stack.count("select count(*) from job where job_type = 'price' and status = 'SUCCEEDED'") == 40
+    assert stack.count("select count(*) from jobs where job_type = 'price' and status = 'SUCCEEDED'") == 40
     assert [stack.count(f"select count(*) from {table}") for table in ("price_trigger", "explanation")] == [1, 1]
 
     before = snapshot.rows(server)
     session.put_bars(stack.now, 40)
     Backlog(stack, range(40)).repeat()
-    deliver_old_messages(stack, release, "market")
+    deliver_old_messages(stack, sent)
     renewed = {"bar_coverage", "source_status", "tailcar_limit", "tailcar_host"}
     assert snapshot.differences(before, snapshot.rows(server), renewed) == set()
 
 
 @releases("ledger")
 def test_pipeline_in_lambda_finishes_its_jobs_and_events(servers, release):
-    stored.restore(release, "ledger", server := servers.now["postgres"])
+    sent = restore(release, "ledger", server := servers.now["postgres"])
     stack = LedgerStack(servers.now, servers.folder)
     clock.rewind(server)
     assert stack.states() == ledger.LEFT
     finished = dict.fromkeys(ledger.LEFT, "succeeded") | {"cancelled": "cancelled"}
 
     stack.rows("truncate trouble")
-    deliver_old_messages(stack, release, "ledger")
+    deliver_old_messages(stack, sent)
     stack.tailcar("redrive", ledger.KEYS["dead"], "--stack=tailcar", "--why=repaired", "--yes")
     repair_and_work(stack, after="1 hour")
     assert stack.states() == finished | {"scheduled": "scheduled"}
@@ -97,7 +107,7 @@ def test_pipeline_in_lambda_finishes_its_jobs_and_events(servers, release):
 
     assert {stack.write("enqueue", key) for key in ledger.KEYS.values()} == {"false"}
     stack.write("publish", ledger.KEYS["unsent"])
-    deliver_old_messages(stack, release, "ledger")
+    deliver_old_messages(stack, sent)
     stack.work()
     entries = [name for (name,) in stack.rows("select name from entry")]
     assert sorted(entries) == sorted(key for name, key in ledger.KEYS.items() if name != "cancelled")
@@ -119,11 +129,11 @@ def test_worker_lets_parked_blocked_and_debounced_jobs_wait_and_then_runs_them_o
         until(lambda: 6 in service.done("booking") and 6 in service.done("mail"))
     assert (service.accounts(), len(service.done("export")), service.done("index")) == ([[0, 2, 4, 6], []], 3, [])
 
-    [[dead]] = service.rows("truncate trouble; select job_id from job where dead_reason = 'REFUSED'")
+    [[dead]] = service.rows("truncate trouble; select job_id from jobs where dead_reason = 'REFUSED'")
     service.tailcar("redrive", dead, "--why=repaired", "--yes")
     clock.elapse(server, "1 day")
     with service.worker():
-        until(lambda: not service.rows("select from job where finished_at is null"))
+        until(lambda: not service.rows("select from jobs where finished_at is null"))
 
     assert service.accounts() == [[0, 2, 4, 6], [1, 3]]
     assert sorted(service.done("export")) == sorted(service.done("mail")) == [0, 1, 2, 3, 4, 6]

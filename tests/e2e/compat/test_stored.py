@@ -9,6 +9,7 @@ import subprocess
 
 import pytest
 
+from e2e.support.release import LAST
 from tools.stack import servers, sql
 from tools.stack.paths import MARKET_MIGRATIONS
 from tools.stack.servers import DATABASE
@@ -25,6 +26,23 @@ CHANGES = {
     *("tailcar_limit.applied_until", "tailcar_limit.applied_id", "tailcar_turn.group_name", "tailcar_turn.changed_by"),
 }
 """The tables and columns that a migration changes or drops on purpose. The tests of that migration say how."""
+DROPPED_FROM_EVENTS = {"event.event_type", "event.redrive_generation", "event.return_count"}
+DROPPED_FROM_JOBS = {"keeps_workflow", "workflow_generation", "last_ending", "artifact_state", "ready_at", "kept_ordering_key"}
+ONLY_WHILE_UNFINISHED = {"next_attempt_at", "claimed_by", "lease_until", "last_requeued_at", "unrunnable_count", "unrunnable_since"}
+NOT_KEPT = {"SUCCEEDED": {*ONLY_WHILE_UNFINISHED, "blocked_count"}, "DEAD": {*ONLY_WHILE_UNFINISHED, "requeue_count"}}
+"""The columns that a finished job no longer has."""
+MESSAGE_COLUMNS = {
+    **{name: name for name in ("sequence", "send_round", "return_count", "ordering_key", "trace_header", "destination")},
+    **{"attempt_count": "send_failures", "last_error": "send_error"},
+}
+"""The columns of an unfinished job's event, and those of its row in `outbox` that hold them now."""
+JOBS = """
+select to_json(job), to_json(outbox), tailcar_message(1, job.job_type, job_id, job.redrive_generation)::json
+  from tailcar_job_detail as job left join outbox using (job_id)"""
+MILLION_JOBS = """
+set session_replication_role = replica;
+insert into job (job_id, job_type, destination, payload, status, attempt_count, max_attempts, finished_at)
+select lpad(to_hex(n), 64, '0'), 'old', 'old', '{}', 'SUCCEEDED', 1, 8, now() from generate_series(1, 1000000) as n"""
 MEMBERSHIPS = f"""
 select member.rolname::text, role.rolname::text from pg_roles as member, pg_roles as role
  where role.rolname ~ '^tailcar_{DATABASE}_' and pg_has_role(member.oid, role.oid, 'usage')"""
@@ -50,6 +68,31 @@ def migrate(server, program):
         sql.execute(server, f"set role owner; {file.read_text()}", DATABASE)
 
 
+def assert_same_jobs(server, before):
+    """Each job keeps its columns, and has its event's state, order and message."""
+    jobs = {job["job_id"]: (job, *others) for job, *others in sql.with_outbox(server, JOBS, DATABASE)}
+    events = {(event["job_id"], event["redrive_generation"]): event for event in before["outbox_event"]}
+    assert jobs.keys() == {old["job_id"] for old in before["job"]}
+    for old in before["job"]:
+        job, outbox, message = jobs[old["job_id"]]
+        expected = old | {"next_attempt_at": old.get("ready_at") or old["next_attempt_at"], "is_parked": bool(old.get("ready_at"))}
+        expected["group_name"] = old.get("group_name") or None
+        kept = expected.keys() - DROPPED_FROM_JOBS - NOT_KEPT.get(old["status"], set())
+        assert {name: job[name] for name in kept} == {name: expected[name] for name in kept}
+        assert (outbox is None) == (old["status"] in NOT_KEPT)
+
+        event = events.get((old["job_id"], old["redrive_generation"]))
+        assert event or outbox is None
+        if not event or old["job_type"] == "tailcar-event":
+            continue
+        assert (message, job["ordering_key"]) == (json.loads(event["body"]), event["ordering_key"])
+        if outbox:
+            kept = event.keys() & MESSAGE_COLUMNS
+            assert {name: outbox[MESSAGE_COLUMNS[name]] for name in kept} == {name: event[name] for name in kept}
+            send_at = event["next_attempt_at"] if event["status"] == "NEW" and not job["is_parked"] else None
+            assert (job["message_status"], job["sent_at"], job["send_at"]) == (event["status"], event["published_at"], send_at)
+
+
 @pytest.fixture(scope="module")
 def new():
     """The definitions of a new installation by schema, and what its roles may do."""
@@ -73,7 +116,11 @@ def test_stored_database_gets_todays_definitions_and_keeps_its_rows_and_permissi
 
     for schema in definitions if program == "market" else ["tailcar_outbox"]:
         assert snapshot.definitions(server, [schema]) ^ definitions[schema] == set()
-    assert snapshot.differences(rows, snapshot.rows(server), CHANGES) == set()
+    assert snapshot.differences(rows, after := snapshot.rows(server), CHANGES | {"job", "outbox_event"}) == set()
+    assert_same_jobs(server, rows)
+    events = [event for event in rows["outbox_event"] if event["event_type"] == "tailcar-event"]
+    assert snapshot.differences({"event": events}, {"event": after["integration_event"]}, DROPPED_FROM_EVENTS) == set()
+    assert len(after["integration_event"]) == len(events)
     (now_allowed, possible), memberships = snapshot.permissions(server), sql.execute(server, MEMBERSHIPS)
     for role, before in allowed.items():
         needed = set().union(*(permissions[each] for member, each in memberships if member == role))
@@ -82,6 +129,22 @@ def test_stored_database_gets_todays_definitions_and_keeps_its_rows_and_permissi
     for job in {job["status"]: job for job in rows["job"] if job["job_type"] != "explain"}.values():
         shown = json.loads(tailcar(server, "show", job["job_id"]))["job"]
         assert (shown["status"], shown["payload"]) == (job["status"], job["payload"])
+
+
+@pytest.mark.slow
+def test_upgrade_of_more_than_a_million_jobs_needs_the_command_and_is_refused_in_a_django_deploy(server):
+    TODAY.build("tailcar")
+    create_owner(server)
+    stored.restore(LAST, "bank", server, owner="owner")
+    sql.with_outbox(server, MILLION_JOBS, DATABASE)
+
+    with pytest.raises(AssertionError, match="Run `tailcar migrate` at a time that suits you"):
+        tailcar(server, "migrate", "--unattended")
+    assert "is up to date" in tailcar(server, "migrate")
+
+    assert sql.with_outbox(server, "select count(*) from jobs where job_type = 'old' and status = 'SUCCEEDED'", DATABASE) == [
+        [10**6]
+    ]
 
 
 def test_changed_or_lost_row_is_a_difference_unless_its_column_is_named():

@@ -101,7 +101,7 @@ class Site:
 
     def finish(self, name: str) -> None:
         """Waits for the job, which has to succeed at its first attempt and write its row once."""
-        job = f"select attempt_count from tailcar_outbox.job where job_key = '{name}' and status = 'SUCCEEDED'"
+        job = f"select attempt_count from tailcar_outbox.jobs where job_key = '{name}' and status = 'SUCCEEDED'"
         assert until(lambda: self.rows(job)) == [[1]]
         assert self.rows(f"select count(*) from note where name = '{name}'") == [[1]]
 

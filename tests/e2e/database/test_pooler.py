@@ -239,7 +239,9 @@ class TestPooler:
     def test_consumer_in_lambda_leaves_no_idle_timeout_even_in_a_pooler_that_it_does_not_know_of(self):
         function = {"TAILCAR_APP": "jobs:pipeline", "TAILCAR_FUNCTION": "default-consumer"}
         self.site.enqueue("atomic", "pooled")
-        [[body]] = self.site.rows("select body from tailcar_outbox.outbox_event")
+        [[body]] = self.site.rows(
+            "select tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation) from tailcar_outbox.outbox"
+        )
 
         with self.pooler(TRANSACTION_MODE + LENIENT) as pooler:
             self.succeed("python", "-c", INVOCATION, body, **function, LEASE_MARGIN_SECONDS="1", FUNCTION_TIMEOUT_SECONDS="45")

@@ -49,7 +49,7 @@ def test_jobs_that_were_running_or_waiting_at_the_dump_finish_once_after_the_ste
     with site.start(*WORKER):
         until(lambda: (site.folder / "started").read_text() == "once" * 2)
         (site.folder / "finish").touch()
-        until(lambda: site.rows("select from tailcar_outbox.job having bool_and(status = 'SUCCEEDED')"))
+        until(lambda: site.rows("select from tailcar_outbox.jobs having bool_and(status = 'SUCCEEDED')"))
     notes = ["atomic finished", "plain finished", "running", "waiting"]
     assert site.rows("select array(select name from note order by name)") == [[notes]]
 

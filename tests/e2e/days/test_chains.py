@@ -23,7 +23,7 @@ SLOW_WRITES = """create function public.linger() returns trigger language plpgsq
                  create trigger linger after insert on contact execute function linger()"""
 CONTACTS = "select count(*), count(distinct email) from contact"
 SHORT_WAIT = """select percentile_cont(0.5) within group (order by date_part('epoch', finished_at - created_at))
-                  from job where job_type = 'call'"""
+                  from jobs where job_type = 'call'"""
 
 in_each_language = pytest.mark.parametrize("language", ["rust", "python"])
 
@@ -62,7 +62,7 @@ def next_reader(day):
 
 
 def as_operator(day, action, condition):
-    [[job_id]] = day.rows(f"select job_id from job where job_type = 'import' and {condition}")
+    [[job_id]] = day.rows(f"select job_id from jobs where job_type = 'import' and {condition}")
     order = {"action": action, "who": "test", "why": "test", "dry_run": False, "job_ids": [job_id]}
     day.invoke(rust("operator", FUNCTION_TIMEOUT_SECONDS="45"), order)
 
@@ -94,7 +94,7 @@ def test_import_that_outlasts_many_invocations_writes_each_row_once_through_kill
 
     assert (progress(day), day.rows(CONTACTS), day.count("status = 'DEAD'")) == (("done", rows), [[rows, rows]], 0)
     [[steps, interrupted, worked_s]] = day.rows(
-        "select count(*), sum(attempt_count - 1), sum(ran_ms) / 1000 from job where job_type = 'import'"
+        "select count(*), sum(attempt_count - 1), sum(ran_ms) / 1000 from jobs where job_type = 'import'"
     )
     assert interrupted >= KILLS // 2, "too few kills have hit a step"
     print(f"{steps} steps worked for {worked_s} s, and {KILLS} kills interrupted {interrupted}.", end=" ")

@@ -107,9 +107,9 @@ def test_limit_lets_a_small_group_pass_the_backlog_of_a_large_one(day):
 def test_backlog_of_three_hours_is_sent_once_and_again_soon_after_a_purge(day):
     def pass_minutes(minutes, **settings):
         span = f"interval '{minutes} minutes'"
-        times = ("enqueued_at", "next_attempt_at", "finished_at", "last_requeued_at")
-        day.rows(f"update job set {', '.join(f'{name} = {name} - {span}' for name in times)}")
-        day.rows(f"update outbox_event set published_at = published_at - {span}")
+        times = ("enqueued_at", "next_attempt_at", "sent_at", "last_requeued_at")
+        day.rows(f"update outbox set {', '.join(f'{name} = {name} - {span}' for name in times)}")
+        day.rows(f"update job_success set enqueued_at = enqueued_at - {span}, finished_at = finished_at - {span}")
         day.invoke(rust("reconciler", **settings))
         day.invoke(rust("relay"))
 

@@ -14,10 +14,10 @@ OUTAGE = """
     select tailcar_enqueue_job('call', destination => 'paused', max_age => '1 min');
     select tailcar_enqueue_in_group('acme', 'call', destination => 'paused');
     select tailcar_fail(job_id, claimed_by, 'transient', 'no route', '1 hour')
-      from tailcar_claim_new('work', array(select job_id from job where destination = 'work' limit 1), '1 min');
+      from tailcar_claim_new('work', array(select job_id from outbox where destination = 'work' limit 1), '1 min');
     update job_failure set failed_at = now() - interval '9 min';
-    update job set enqueued_at = now() - interval '10 min';
-    update outbox_event set status = 'PUBLISHED', published_at = now() where destination = 'work';
+    update outbox set enqueued_at = now() - interval '10 min';
+    update outbox set sent_at = now(), send_at = null where destination = 'work';
     insert into tailcar_backlog (destination, measured_at, jobs) values ('work', now() - interval '1 min', 30)"""
 
 
@@ -33,5 +33,5 @@ def test_reconciler_expires_a_job_and_the_monitor_finds_a_broken_consumer_each_w
 
         day.invoke(rust("reconciler", DATABASE_URL=url_of("reconciler")))
 
-        assert sql.execute(server, "select dead_reason from tailcar_outbox.job where status = 'DEAD'", DATABASE) == [["EXPIRED"]]
+        assert sql.execute(server, "select dead_reason from tailcar_outbox.jobs where status = 'DEAD'", DATABASE) == [["EXPIRED"]]
         assert day.is_failing(DATABASE_URL=url_of("monitor"))

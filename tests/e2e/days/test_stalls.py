@@ -18,7 +18,7 @@ from tools.stack.say import Failed
 python = partial(quiet_python, AWS_LAMBDA_LOG_LEVEL="INFO")
 in_each_language = pytest.mark.parametrize("consumer", [rust(), python(), python(AT_ONCE="10")], ids=["rust", "serial", "threads"])
 
-IN_OUTBOX = "status = 'PENDING' and job_id in (select job_id from outbox_event where status = 'NEW')"
+IN_OUTBOX = "status = 'PENDING' and message_status = 'NEW'"
 BY_HANDLER = "select tailcar_pause('work', '{} s', '5 min')"
 BY_OPERATOR = "update lane set pause_count = 1, paused_until = now() + '{} s', paused_by = 'ada'"
 SLEEPS = "for the end of a short pause"
@@ -59,7 +59,7 @@ def test_refused_call_costs_only_its_own_job_a_message(server, consumer):
         assert sandbox.invoke(next_batch(day)) == {"batchItemFailures": []}
 
         assert day.count("status = 'SUCCEEDED' and attempt_count = 1") == 9
-        assert day.rows("select count(*) from outbox_event where send_round > (select min(send_round) from outbox_event)") == [[1]]
+        assert day.rows("select count(*) from outbox where sent_at is null") == [[1]]
 
 
 @in_each_language
@@ -123,10 +123,10 @@ def test_job_that_used_up_its_invocation_waits_as_after_a_crash_and_is_advised_t
 
         sandbox.invoke(next_batch(day))
 
-        [[attempts, wait]] = day.rows("select attempt_count, date_part('epoch', next_attempt_at - now()) from job")
+        [[attempts, wait]] = day.rows("select attempt_count, date_part('epoch', next_attempt_at - now()) from jobs")
         assert attempts == 1 and waits[0] < wait <= waits[1]
         assert "chain of jobs" in said(day, "show", "slow")
-        day.rows("update job set status = 'DEAD', dead_reason = 'ATTEMPTS_EXHAUSTED', finished_at = now()")
+        day.rows("select tailcar_record_death(outbox, 'ATTEMPTS_EXHAUSTED', null) from outbox")
         assert "chain of jobs" in said(day, "dead")
 
 

@@ -22,7 +22,7 @@ def place(stack: Deployment, count: int) -> None:
 
 def jobs(stack: Deployment) -> dict[str, int]:
     """How many there are, by destination and status."""
-    return dict(stack.rows("select destination || ' ' || status, count(*) from tailcar_outbox.job group by 1"))
+    return dict(stack.rows("select destination || ' ' || status, count(*) from tailcar_outbox.jobs group by 1"))
 
 
 def tailcar(stack: Deployment, *arguments: str) -> subprocess.CompletedProcess[str]:

@@ -46,7 +46,7 @@ class TestEmptyAccount:
         self.rows("set role tailcar_shop_consumer_login; insert into voucher default values")
 
         self.rows(f"""select tailcar_outbox.tailcar_enqueue_job('receipt', '{{"order_id": "unknown"}}', '{KEY}')""")
-        until(lambda: self.invoke("relay") and self.rows("select from tailcar_outbox.job where status = 'DEAD'"))
+        until(lambda: self.invoke("relay") and self.rows("select from tailcar_outbox.jobs where status = 'DEAD'"))
         ada = self.become("ada", "Read", "Operate")
         self.use_each_command()
         self.use_console()

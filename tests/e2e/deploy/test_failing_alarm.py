@@ -22,16 +22,19 @@ SIX_MINUTES_PASS = """
     set session_replication_role = replica;
     delete from tailcar_outbox.tailcar_throughput;
     delete from tailcar_outbox.tailcar_type_throughput;
-    update tailcar_outbox.job
-       set enqueued_at = enqueued_at - interval '6 min', finished_at = finished_at - interval '6 min',
-           next_attempt_at = next_attempt_at - interval '6 min' * (status = 'PENDING' and ready_at is null)::int,
+    update tailcar_outbox.outbox
+       set enqueued_at = enqueued_at - interval '6 min', send_at = send_at - interval '6 min' * (status = 'PENDING')::int,
+           next_attempt_at = next_attempt_at - interval '6 min' * (status = 'PENDING' and not is_parked)::int,
            claimed_by = overlay(replace(claimed_by::text, '-', '')
                                 placing lpad(to_hex(tailcar_outbox.tailcar_claimed_ms(claimed_by) - 360000), 12, '0') from 1)::uuid;
+    update tailcar_outbox.job_success
+       set enqueued_at = enqueued_at - interval '6 min', finished_at = finished_at - interval '6 min';
+    update tailcar_outbox.job_death set enqueued_at = enqueued_at - interval '6 min', finished_at = finished_at - interval '6 min';
     update tailcar_outbox.tailcar_turn set admitted_at = admitted_at - interval '6 min'"""
 START_ONE = """
     select tailcar_outbox.tailcar_claim_new('receipts', array[min(job_id)], '15 min')
-      from tailcar_outbox.job where ready_at is null"""
-FINISH = "select tailcar_outbox.tailcar_finish_alone(job_id, claimed_by) from tailcar_outbox.job where status = 'CLAIMED'"
+      from tailcar_outbox.outbox where not is_parked"""
+FINISH = "select tailcar_outbox.tailcar_finish_alone(job_id, claimed_by) from tailcar_outbox.outbox where status = 'CLAIMED'"
 PAUSE = "update tailcar_outbox.lane set pause_count = 1, paused_until = now() + '1 hour', paused_by = 'ada'"
 ONE_A_DAY = "update tailcar_outbox.tailcar_limit set rate = 1, period = '1 day' where destination = 'receipts'"
 RESET = """

@@ -15,16 +15,16 @@ LOCK_IS_IN_THE_WAY = """
     create function refuse() returns trigger language plpgsql
         as $$ begin raise lock_not_available using message = 'a row is locked'; end $$;
     create trigger refuse before insert on outside_effect for each row execute function refuse()"""
-HAS_WAITED = "update tailcar_outbox.job set enqueued_at = enqueued_at - interval '20 min'"
+HAS_WAITED = "update tailcar_outbox.outbox set enqueued_at = enqueued_at - interval '20 min'"
 # The example's handlers neither snooze nor crash, so these statements do what such a consumer would.
-CLAIM = "select from tailcar_outbox.job, tailcar_outbox.tailcar_claim_jobs('receipts', array[job.job_id], '{0}', '1 min', true)"
-SNOOZE = "select from tailcar_outbox.job, tailcar_outbox.tailcar_fail(job_id, claimed_by, 'later', 'quiet hours', '8 hours')"
+CLAIM = "select from tailcar_outbox.job, tailcar_outbox.tailcar_claim_job('receipts', job.job_id, 0, '1 min', true)"
+SNOOZE = "select from tailcar_outbox.outbox, tailcar_outbox.tailcar_fail(job_id, claimed_by, 'later', 'quiet hours', '8 hours')"
 IN_ORDER = "update tailcar_outbox.tailcar_limit set concurrency = 1, in_order = true where destination = 'receipts'"
 RECEIPTS_OF_ONE_ACCOUNT = """
     select tailcar_outbox.tailcar_enqueue_in_group('account-7', 'receipt', '{"order_id": "A-1"}') from generate_series(1, 3)"""
 FLOOD = """
     select count(tailcar_outbox.tailcar_enqueue_job('receipt')) from generate_series(1, 700);
-    update tailcar_outbox.job set enqueued_at = enqueued_at - interval '1 min';
+    update tailcar_outbox.outbox set enqueued_at = enqueued_at - interval '1 min';
     update tailcar_outbox.tailcar_backlog set measured_at = measured_at - interval '1 min'"""
 BACKDATED_CLAIMS = """
     select replace(pg_get_functiondef('tailcar_outbox.tailcar_claim_token'::regproc), 'now()', $$now() - interval '20 min'$$)"""
@@ -106,7 +106,7 @@ def test_stack_says_why_a_job_waits_at_each_step_of_its_way(stack):
     assert "the relay's schedule" in problems(stack)["stalled"]
 
     stack.rows(LOCK_IS_IN_THE_WAY)
-    interrupted = "select max(blocked_count) from tailcar_outbox.job"
+    interrupted = "select max(blocked_count) from tailcar_outbox.tailcar_job_detail"
     stack.until("it was interrupted three times", lambda: stack.do("relay") and stack.count(interrupted) >= 3)
     assert all(words in problems(stack)["interrupted"] for words in (job_id[:12], "a row is locked", "that holds the lock"))
 
@@ -125,9 +125,9 @@ def test_stack_is_healthy_beside_a_snooze_and_names_a_crashing_job_and_a_blocked
     stack.rows(f"{CLAIM}; {SNOOZE}; {HAS_WAITED}")
     assert (problems(stack), "is snoozed" in reason(stack, job_id)) == ({}, True)
 
-    stack.rows("update tailcar_outbox.job set next_attempt_at = now()")
+    stack.rows("update tailcar_outbox.outbox set next_attempt_at = now()")
     for _ in range(3):
-        stack.rows(f"{CLAIM}; update tailcar_outbox.job set lease_until = now()")
+        stack.rows(f"{CLAIM}; update tailcar_outbox.outbox set lease_until = now()")
     assert job_id[:12] in problems(stack)["crashing"]
 
     stack.rows(f"delete from tailcar_outbox.job; {MAIL_IS_DOWN}; {IN_ORDER}")

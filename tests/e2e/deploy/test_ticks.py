@@ -3,7 +3,7 @@
 from e2e.compat.ledger import LedgerStack
 from e2e.support.ticks import TICK_GAPS
 
-DONE = "select from job where starts_with(job_key, 'cron:') and status = 'SUCCEEDED'"
+DONE = "select from jobs where starts_with(job_key, 'cron:') and status = 'SUCCEEDED'"
 
 
 def test_stack_in_rust_runs_one_job_for_each_tick(servers):

@@ -22,7 +22,7 @@ from tools.stack.python import environment
 from tools.stack.walk import BLOCK
 
 PATIENCE_S = 600
-UNFINISHED = "tailcar_outbox.job where finished_at is null"
+UNFINISHED = "tailcar_outbox.jobs where finished_at is null"
 
 
 def until(holds: Callable[[], object]) -> None:

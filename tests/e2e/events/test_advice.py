@@ -50,7 +50,7 @@ def announce_from_two_regions(service, enqueue, topic=""):
         shop.run("python", "-c", f"{connect}; {enqueue}; db.commit()")
         shop.start("tailcar", "worker", "recipes", "--processes=1")
         until(lambda shop=shop: not shop.count(UNFINISHED))
-        assert shop.rows("select status, attempt_count from tailcar_outbox.job") == [["SUCCEEDED", 2]]
+        assert shop.rows("select status, attempt_count from tailcar_outbox.jobs") == [["SUCCEEDED", 2]]
 
 
 def work_off(stack, queue):
@@ -145,7 +145,7 @@ def test_poison_message_keeps_its_place_when_it_is_redriven_and_can_be_skipped(s
     for order_id in (17, 18):
         for version, state in enumerate(["placed", None, "shipped"], start=1):
             send_change(queue, order_id, version, state)
-    dead = "tailcar_outbox.job where dead_reason = 'BAD_PAYLOAD'"
+    dead = "tailcar_outbox.jobs where dead_reason = 'BAD_PAYLOAD'"
     until(lambda: subscriber.relay() or subscriber.count(dead) == 2)
 
     subscriber.edit("state: str", "state: str | None")

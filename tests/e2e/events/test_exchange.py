@@ -33,8 +33,8 @@ tailcar.trace_with(lambda: "{TRACE}")
 list(ThreadPoolExecutor(4).map(write, range(4)))
 """
 OUT_OF_ORDER = "(select *, row_number() over (partition by order_id order by position) from history) h where version <> row_number"
-SENT = "tailcar_outbox.outbox_event where status = 'PUBLISHED'"
-UNSENT = "tailcar_outbox.outbox_event where status = 'NEW'"
+SENT = "tailcar_outbox.integration_event where status = 'PUBLISHED'"
+UNSENT = "tailcar_outbox.integration_event where status = 'NEW'"
 
 
 def start_worker(service, queue, url, *more):
@@ -60,7 +60,7 @@ def test_each_event_is_applied_once_and_in_order_despite_repeats_kills_and_an_ou
         kill(busy_worker(table))
     busy_worker("tailcar_outbox.job")
     # Each event that was sent so far is sent again, in a way that SQS does not take for a repeat.
-    shop.rows("update tailcar_outbox.outbox_event set status = 'NEW', published_at = null, send_round = send_round + 1")
+    shop.rows("update tailcar_outbox.integration_event set status = 'NEW', published_at = null, send_round = send_round + 1")
     for is_available in (False, True):
         billing.set_available(is_available)
         shipping.set_available(is_available)
@@ -73,7 +73,7 @@ def test_each_event_is_applied_once_and_in_order_despite_repeats_kills_and_an_ou
 
     for subscriber in (billing, shipping):
         assert (subscriber.count("history"), subscriber.count(OUT_OF_ORDER)) == (EVENTS, 0)
-        assert subscriber.rows("select distinct trace_header from tailcar_outbox.job") == [[TRACE]]
+        assert subscriber.rows("select distinct trace_header from tailcar_outbox.tailcar_job_detail") == [[TRACE]]
     events = json.loads(shop.run("tailcar", "events", "--stack=shop", "--destination=billing.fifo", "--all"))["events"]
     assert [event["state"] for event in events] == ["sent"] * EVENTS
 
@@ -109,7 +109,7 @@ def test_workers_apply_each_event_once_and_in_order_despite_kills_an_outage_and_
     assert write_a_fifth().wait() == 0
     # Each event is sent again, in a way that SQS does not take for a repeat, and all three databases go down meanwhile.
     until(lambda: not shop.count(UNSENT))
-    shop.rows("update tailcar_outbox.outbox_event set status = 'NEW', published_at = null, send_round = send_round + 1")
+    shop.rows("update tailcar_outbox.integration_event set status = 'NEW', published_at = null, send_round = send_round + 1")
     for is_available in (False, True):
         for each in workers:
             each.set_available(is_available)
@@ -165,7 +165,7 @@ def test_messages_of_s3_sns_and_eventbridge_become_jobs(servers, service, host):
     until(is_done)
     assert files.rows("select key, size from file") == [["day=1/a b+é.csv", 3]]
     jobs = """select split_part(job_key, ':', 2), coalesce(dead_reason, status), payload -> 'attributes' ->> 'mark'
-                from tailcar_outbox.job where payload::text not like '%s3:TestEvent%' order by 1, 2"""
+                from tailcar_outbox.jobs where payload::text not like '%s3:TestEvent%' order by 1, 2"""
     assert files.rows(jobs) == [
         ["eventbridge", "UNKNOWN_EVENT", None],
         ["s3", "SUCCEEDED", None],

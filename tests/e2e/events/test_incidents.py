@@ -12,13 +12,17 @@ from .services import UNFINISHED, Queue, until
 
 pytestmark = pytest.mark.slow
 
-DEAD = "tailcar_outbox.job where status = 'DEAD'"
+DEAD = "tailcar_outbox.jobs where status = 'DEAD'"
+BODY = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)"
 EARLIER = "now() - interval '20 min'"
 TWO_HOURS_PASS = """
     set session_replication_role = replica;
     set search_path = tailcar_outbox;
-    update job set enqueued_at = enqueued_at - interval '2 h', next_attempt_at = next_attempt_at - interval '2 h';
-    update outbox_event
+    update outbox set enqueued_at = enqueued_at - interval '2 h', next_attempt_at = next_attempt_at - interval '2 h',
+                      send_at = send_at - interval '2 h', sent_at = sent_at - interval '2 h';
+    update job_success set enqueued_at = enqueued_at - interval '2 h';
+    update job_death set enqueued_at = enqueued_at - interval '2 h';
+    update integration_event
        set created_at = created_at - interval '2 h', next_attempt_at = next_attempt_at - interval '2 h',
            published_at = published_at - interval '2 h';
     update lane set relayed_at = relayed_at - interval '2 h';
@@ -82,7 +86,9 @@ def test_events_of_a_removed_fifo_queue_arrive_in_order_although_the_older_ones_
     shop.rows(TWO_HOURS_PASS)
     until(lambda: run_schedules(shop) or shop.count(DEAD) == 2)
     waiting = publish("shipped")
-    shop.rows(f"update tailcar_outbox.outbox_event set created_at = {EARLIER}, next_attempt_at = {EARLIER} where status = 'NEW'")
+    shop.rows(
+        f"update tailcar_outbox.integration_event set created_at = {EARLIER}, next_attempt_at = {EARLIER} where status = 'NEW'"
+    )
 
     advice = problems(shop)
     assert advice.keys() == {"stalled", "dead_jobs"}
@@ -98,7 +104,7 @@ def test_events_of_a_removed_fifo_queue_arrive_in_order_although_the_older_ones_
     assert "No running pipeline" not in tailcar(shop, "redrive", "--destination=billing.fifo", "--why=it is back", "--yes")
     tailcar(shop, "resume", "billing.fifo", "--why=it is back")
 
-    until(lambda: run_schedules(shop) or not shop.count("tailcar_outbox.outbox_event where status <> 'PUBLISHED'"))
+    until(lambda: run_schedules(shop) or not shop.count("tailcar_outbox.integration_event where status <> 'PUBLISHED'"))
     assert (received(billing), problems(shop)) == (["placed", "paid", "shipped"], {})
 
 
@@ -116,7 +122,7 @@ def test_jobs_of_a_misspelt_destination_run_after_a_copy_or_after_a_deploy_and_a
 
     files.run("tailcar", "--database", "copy", to_copy, "--why=misspelt", "--yes")
     tailcar(files, "dismiss", to_copy, "--why=copied", "--yes")
-    until(lambda: run_schedules(files) or files.count("tailcar_outbox.job where status = 'SUCCEEDED'"))
+    until(lambda: run_schedules(files) or files.count("tailcar_outbox.jobs where status = 'SUCCEEDED'"))
 
     unused = 'pipeline.external(tailcar.JobType("unused", tailcar.ReceivedMessage, destination="uplodaed"))(lambda job: None)'
     files.edit("@pipeline.transaction(uploaded)", f"{unused}\n@pipeline.transaction(uploaded)")
@@ -124,7 +130,7 @@ def test_jobs_of_a_misspelt_destination_run_after_a_copy_or_after_a_deploy_and_a
     tailcar(files, "redrive", to_redrive, "--why=declared", "--yes")
 
     until(lambda: run_schedules(files) or not files.count(UNFINISHED))
-    assert (files.count("tailcar_outbox.job where status = 'SUCCEEDED'"), problems(files)) == (2, {})
+    assert (files.count("tailcar_outbox.jobs where status = 'SUCCEEDED'"), problems(files)) == (2, {})
 
 
 def test_quarantined_message_cannot_be_received_and_a_purge_clears_its_alarm(servers, service):
@@ -148,18 +154,18 @@ def test_job_whose_message_reached_the_dead_letter_queue_runs_now_without_its_de
     files.deploy(UploadsQueueArn=Queue(servers.now, "uploads").arn)
     run_schedules(files)
     files.rows(RECORD_UPLOAD)
-    [[body]] = files.rows("update tailcar_outbox.outbox_event set status = 'PUBLISHED', published_at = now() returning body")
+    [[body]] = files.rows(f"update tailcar_outbox.outbox set sent_at = now(), send_at = null returning {BODY}")
     sqs.send_message(QueueUrl=aws.outputs(servers.now, "files")["UploadedDeadLetterQueueUrl"], MessageBody=body)
-    until(lambda: files.count("tailcar_outbox.outbox_event where return_count = 1"))
-    files.rows(f"update tailcar_outbox.job set enqueued_at = {EARLIER}")
+    until(lambda: files.count("tailcar_outbox.outbox where return_count = 1"))
+    files.rows(f"update tailcar_outbox.outbox set enqueued_at = {EARLIER}")
     run_schedules(files)
     assert "run the job now" in problems(files)["stalled"]
-    assert files.count("tailcar_outbox.outbox_event where status = 'NEW'") == 1
+    assert files.count("tailcar_outbox.jobs where message_status = 'NEW'") == 1
 
     tailcar(files, "run-now", "--destination=uploaded", "--why=the outage is over", "--yes")
 
     files.relay()
-    assert files.count("tailcar_outbox.outbox_event where status = 'NEW'") == 0
+    assert files.count("tailcar_outbox.jobs where message_status = 'NEW'") == 0
     until(lambda: not files.count(UNFINISHED))
     assert problems(files) == {}
 

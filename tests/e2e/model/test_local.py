@@ -44,7 +44,7 @@ class Session(unittest.TestCase):
         cls.now = deploy(cls.folder, now, parameters, also=["news-consumer"])
         aws.invoke_or_fail(cls.now, cls.now["functions"]["collector"], MINUTES)
         deadline = time.monotonic() + 600
-        while unfinished := cls.rows("select status, last_error from job where status not in ('SUCCEEDED', 'DEAD')"):
+        while unfinished := cls.rows("select status, last_error from jobs where status not in ('SUCCEEDED', 'DEAD')"):
             assert time.monotonic() < deadline, unfinished
             aws.invoke_or_fail(cls.now, cls.now["functions"]["relay"], {})
 

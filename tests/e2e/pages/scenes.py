@@ -1,6 +1,6 @@
 """Rows that make a stack look busy or broken, for the tests and the README's picture."""
 
-EMPTY = """truncate job, job_failure, outbox_event, lane, quarantined_message, operator_action, tailcar_throughput,
+EMPTY = """truncate job, job_failure, integration_event, lane, quarantined_message, operator_action, tailcar_throughput,
                     tailcar_job_type, tailcar_limit, tailcar_group_note, tailcar_group_look, tailcar_admission,
                     tailcar_worker, tailcar_type_throughput, tailcar_backlog"""
 
@@ -11,7 +11,7 @@ GROUPS = (
     "select tailcar_enqueue_in_group('account ' || n % 3, 'booking', '{}', 'B-' || n, 'bookings') from generate_series(1, 12) n",
     "select tailcar_enqueue_in_group(case when n % 50 = 0 then 'globex' else 'acme' end, 'sync') from generate_series(1, 400) n",
     "select tailcar_admit('bookings'), tailcar_admit('sync')",
-    "update job set status = 'DEAD', dead_reason = 'REFUSED', finished_at = now() where job_key = 'B-1'",
+    "select tailcar_record_death(outbox, 'REFUSED', null) from outbox join job using (job_id) where job_key = 'B-1'",
 )
 
 BUSY = """
@@ -39,12 +39,9 @@ BUSY = """
     insert into tailcar_job_type
     values ('close-month', 'invoices', 58, null, '2 s', '1 hour', '{"CRON_TZ=Europe/Berlin 0 3 1 * *"}', '', now() + '1 hour'),
            ('send-receipt', 'mail', 4, '2 days', '2 s', '5 min', '{}', '', now() + '1 hour');
-    insert into job (job_id, job_type, job_key, destination, status, attempt_count, max_attempts, payload, claimed_by,
-                     lease_until, created_at, enqueued_at, finished_at)
-    select encode(sha256((type || status || n)::bytea), 'hex'), type, noun || ':' || 4100 + n, destination, status,
-           (status <> 'PENDING')::int, 8, jsonb_build_object(noun || '_id', 4100 + n),
-           case status when 'CLAIMED' then gen_random_uuid() end, case status when 'CLAIMED' then now() + '3 min' end,
-           now() - interval '1 min', now() + n * step::interval, case status when 'SUCCEEDED' then now() end
+    create temporary table scene as
+    select encode(sha256((type || status || n)::bytea), 'hex') as job_id, type, noun, n, destination, status,
+           now() - interval '1 min' as created_at, now() + n * step::interval as due_at
       from (values ('webhooks', 'deliver-webhook', 'order', 'PENDING', 31, '-50 ms'),
                    ('webhooks', 'deliver-webhook', 'order', 'CLAIMED', 10, '-200 ms'),
                    ('mail', 'send-welcome', 'user', 'SUCCEEDED', 5, '-1 s'),
@@ -52,11 +49,17 @@ BUSY = """
                    ('invoices', 'render-invoice', 'invoice', 'CLAIMED', 3, '-1 s'),
                    ('invoices', 'close-month', 'account', 'PENDING', 86, '1 hour'))
            as kind (destination, type, noun, status, count, step), generate_series(1, count) as n;
-    update job set next_attempt_at = enqueued_at;
-    insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body, created_at, next_attempt_at)
-    select tailcar_event_id(job_type, job_id, 0), job_id, job_type, destination, 0, '{}', enqueued_at, enqueued_at
-      from job
-     where enqueued_at > now()"""
+    insert into job (job_id, job_type, job_key, destination, payload, created_at)
+    select job_id, type, noun || ':' || 4100 + n, destination, jsonb_build_object(noun || '_id', 4100 + n), created_at from scene;
+    insert into outbox (job_id, job_type, destination, status, attempt_count, max_attempts, claimed_by, lease_until,
+                        created_at, enqueued_at, next_attempt_at, send_at, sent_at)
+    select job_id, type, destination, status, (status <> 'PENDING')::int, 8,
+           case status when 'CLAIMED' then gen_random_uuid() end, case status when 'CLAIMED' then now() + '3 min' end,
+           created_at, due_at, due_at, case when due_at > now() then due_at end, case when due_at <= now() then due_at end
+      from scene;
+    with ended as (delete from outbox where status = 'SUCCEEDED' returning (tailcar_success_of(outbox, null)).*)
+    insert into job_success table ended;
+    drop table scene"""
 
 MORE_DESTINATIONS = """
     insert into lane (destination) select unnest('{accounts, exports, ledger, partner, push, search, uploads}'::text[])"""
@@ -70,13 +73,13 @@ WORKERS = """
                    ('hooks-2', 'v41', '{"webhooks": 10}', '3 hours', false),
                    ('shop-81d0a', 'v40', '{"mail": 20, "invoices": 4}', '2 days', true))
            as worker (host, version, destinations, age, has_stopped)
-      left join job on status = 'CLAIMED' and destinations::jsonb ? destination and not has_stopped
+      left join outbox on status = 'CLAIMED' and destinations::jsonb ? destination and not has_stopped
      group by host, version, destinations, age, has_stopped"""
 """After `BUSY`. Those that run stay alive for an hour."""
 
 KILLED = """
     update tailcar_worker set seen_at = now() - interval '2 min' where host = 'hooks-2';
-    update job set enqueued_at = enqueued_at - interval '2 min', lease_until = lease_until - interval '270 s'
+    update outbox set enqueued_at = enqueued_at - interval '2 min', lease_until = lease_until - interval '270 s'
      where destination = 'webhooks';
     update tailcar_throughput set succeeded = succeeded - 'webhooks' where minute > now() - interval '3 min';
     update lane set relayed_at = null"""
@@ -86,16 +89,20 @@ OUTAGE = """
     update tailcar_throughput
        set succeeded = succeeded || '{"mail": 14}', failed = failed || jsonb_build_object('mail', succeeded -> 'mail')
      where minute > now() - interval '18 minutes';
-    insert into job (job_id, job_type, job_key, destination, status, attempt_count, max_attempts, payload, last_error,
-                     dead_reason, created_at, enqueued_at, next_attempt_at, finished_at)
+    insert into job (job_id, job_type, job_key, destination, payload, created_at)
     select encode(sha256(('outage' || n)::bytea), 'hex'), 'send-receipt', 'order:' || 7000 + n, 'mail',
-           case when n <= 25 then 'DEAD' else 'RETRY' end, case when n <= 25 then 4 else 1 + n % 3 end, 4,
-           jsonb_build_object('order_id', 7000 + n), 'POST https://mail.example.com/v3/send: 503 Service Unavailable',
-           case when n <= 25 then 'ATTEMPTS_EXHAUSTED' end, now() - interval '18 min', now() - interval '18 min',
-           now() + n * interval '1 s', case when n <= 25 then now() - interval '2 min' end
+           jsonb_build_object('order_id', 7000 + n), now() - interval '18 min'
       from generate_series(1, 1862) as n;
+    insert into outbox (job_id, job_type, destination, status, attempt_count, max_attempts, last_error,
+                        created_at, enqueued_at, next_attempt_at, sent_at)
+    select encode(sha256(('outage' || n)::bytea), 'hex'), 'send-receipt', 'mail', 'RETRY',
+           case when n <= 25 then 4 else 1 + n % 3 end, 4, 'POST https://mail.example.com/v3/send: 503 Service Unavailable',
+           now() - interval '18 min', now() - interval '18 min', now() + n * interval '1 s', now() - interval '18 min'
+      from generate_series(1, 1862) as n;
+    select tailcar_record_death(outbox, 'ATTEMPTS_EXHAUSTED', null) from outbox where attempt_count = 4;
+    update job_death set finished_at = now() - interval '2 min' where dead_reason = 'ATTEMPTS_EXHAUSTED';
     insert into job_failure
     select job_id, 0, n, last_error, now() - (attempt_count - n) * interval '4 min'
-      from job, generate_series(1, attempt_count) as n
+      from jobs, generate_series(1, attempt_count) as n
      where last_error is not null"""
 """After `BUSY`: the mail provider has been down for 18 minutes."""

@@ -21,7 +21,6 @@ SCREENSHOTS = HOME / "screenshots"
 
 
 class Site:
-
     def __init__(self, now, port, page):
         self.now, self.port, self.page = now, port, page
         self.errors = []
@@ -60,9 +59,8 @@ class Site:
         """A dead job without effects, which succeeds when it runs again."""
         smoke = {"action": "start_smoke", "run": reason, "destinations": ["news"], "late": None, "late_seconds": 0}
         job_id = json.loads(self.invoke("operator", smoke))["job_ids"][0]
-        died = f"status = 'DEAD', dead_reason = '{reason}', finished_at = now()"
         text = error.replace("'", "''")
-        self.sql(f"update job set {died}, last_error = '{text}' where job_id = '{job_id}'")
+        self.sql(f"select tailcar_record_death(outbox, '{reason}', '{text}') from outbox where job_id = '{job_id}'")
         return job_id
 
     def is_too_wide(self):

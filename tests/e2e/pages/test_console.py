@@ -7,6 +7,8 @@ from tools.stack.template import translated
 from . import scenes
 from .console import HOSTILE, ConsoleTest
 
+ONLY_DEAD = "delete from job where job_id not in (select job_id from job_death)"
+
 
 class Pages(ConsoleTest):
     def test_empty_pages_say_so(self):
@@ -83,8 +85,9 @@ class Pages(ConsoleTest):
         self.site.dead_job("REFUSED", HOSTILE)
         self.show(
             "/pipeline",
-            "delete from job where status <> 'DEAD'",
+            ONLY_DEAD,
             f"update job set job_key = {text}, job_type = {text}, payload = jsonb_build_array({text})",
+            f"update job_death set job_type = {text}",
             f"insert into quarantined_message values ('m-1', {text}, {text}, '{{}}', 1, 'NOT_A_MESSAGE', {text})",
         )
         self.check("hostile")
@@ -111,7 +114,7 @@ class Pages(ConsoleTest):
 
     def test_long_reason_widens_no_page_and_breaks_no_short_type(self):
         self.site.dead_job("W" * 240, "word " * 200)
-        self.show("/pipeline", "delete from job where status <> 'DEAD'", "update job set job_type = 'invoice'")
+        self.show("/pipeline", ONLY_DEAD, *(f"update {table} set job_type = 'invoice'" for table in ("job", "job_death")))
         self.check("long-reason")
         self.page.set_viewport_size({"width": 1280, "height": 800})
         self.assertLess(self.page.get_by_role("link", name="invoice", exact=True).bounding_box()["height"], 30)
@@ -187,7 +190,7 @@ class Actions(ConsoleTest):
             with self.page.expect_navigation():
                 self.page.keyboard.type(f"{text}\n")
         self.expect_heading("1 job cancelled")
-        self.assertEqual(self.site.sql("select job_key from job where dead_reason = 'CANCELLED'"), [["account:4107"]])
+        self.assertEqual(self.site.sql("select job_key from jobs where dead_reason = 'CANCELLED'"), [["account:4107"]])
 
     def test_buttons_of_a_list_act_on_what_its_filter_selects(self):
         self.site.sql(f"{scenes.BUSY}; {scenes.OUTAGE}")
@@ -222,7 +225,8 @@ class Refresh(ConsoleTest):
         self.page.get_by_label("Destination").select_option("mail")
         rows = self.page.locator("tbody tr")
         rows.filter(has_text="order:4101").get_by_role("link").focus()
-        self.site.sql("update job set enqueued_at = now() - interval '1 hour' where job_key = 'order:4101'")
+        self.site.sql("""update outbox set enqueued_at = now() - interval '1 hour'
+                          where job_id in (select job_id from job where job_key = 'order:4101')""")
         self.refresh()
         expect(rows.first).to_contain_text("order:4101")
         expect(rows.first.get_by_role("link")).to_be_focused()

@@ -13,7 +13,7 @@ from .console import HOSTILE, ConsoleTest
 
 # The first part would end the editor of the payload.
 TEXT = "</textarea></pre>" + HOSTILE
-DIE = "update job set status = 'DEAD', dead_reason = 'REFUSED', finished_at = now(), last_error = job_key"
+DIE = "select tailcar_record_death(outbox, 'REFUSED', job_key) from outbox join job using (job_id)"
 
 
 class DeleteAndCopy(ConsoleTest):
@@ -60,7 +60,7 @@ class DeleteAndCopy(ConsoleTest):
 
         self.page.reload()
         expect(self.page.locator(".banner")).to_contain_text("has already been confirmed")
-        copies = self.site.sql(f"select payload ->> 'cc', payload ->> 'cents' from job where job_id <> '{job_id}'")
+        copies = self.site.sql(f"select payload ->> 'cc', payload ->> 'cents' from jobs where job_id <> '{job_id}'")
         self.assertEqual(copies, [[TEXT, "12345678901234567.89"]])
         self.show(f"/pipeline/jobs/{job_id}")
         expect(self.page.locator(".timeline li").filter(has_text="Copy requested").locator("pre")).to_have_text(TEXT)
@@ -96,7 +96,7 @@ class DeleteAndCopy(ConsoleTest):
     def test_job_that_was_redriven_after_the_preview_stays(self):
         self.show(f"/pipeline/jobs/{self.enqueue('B-1')}", DIE)
         self.click("button", "Delete…")
-        self.site.sql("update job set redrive_generation = 1")
+        self.site.sql("update job_death set redrive_generation = 1")
 
         self.confirm("Delete 1 job", "erasure")
 

@@ -11,7 +11,7 @@ NINE_FAILURES = f"""
     select tailcar_enqueue_job('mail');
     insert into job_failure (job_id, redrive_generation, attempt, error, ran_on)
     select job_id, 0, n, 'no route to the mail server', case n when 1 then $${HOSTILE}$$ else 'web-2 (process 7)' end
-      from job, generate_series(1, 9) as n"""
+      from tailcar_job_detail, generate_series(1, 9) as n"""
 
 
 class Failures(ConsoleTest):

@@ -52,13 +52,13 @@ class Market(PageTest):
     @classmethod
     def setUpClass(cls):
         site = cls.site
-        tables = "collection_window, trading_session, news_revision, mention_bucket, job, outbox_event"
+        tables = "collection_window, trading_session, news_revision, mention_bucket, job, integration_event"
         cls.addClassCleanup(site.sql, f"truncate {tables} cascade")
         site.sql(BARS)
         site.sql(PRICE_JOB)
         assert cls.send("wire/monday", NEWS) == 200
         deadline = time.monotonic() + 120
-        while site.sql("select 1 from job where finished_at is null"):
+        while site.sql("select 1 from jobs where finished_at is null"):
             assert time.monotonic() < deadline, "the jobs do not finish"
             site.invoke("relay")
 

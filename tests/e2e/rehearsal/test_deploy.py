@@ -43,8 +43,9 @@ class Alarms(unittest.TestCase):
 
     def test_dead_job_sends_a_message_to_the_alarm_topic(self):
         inbox = alarms.subscribe(STACK.now, "tailcar")
-        STACK.rows("update job set status = 'DEAD', dead_reason = 'DLQ' where destination = 'explain'")
-        self.addCleanup(STACK.rows, "update job set status = 'SUCCEEDED', dead_reason = null where destination = 'explain'")
+        STACK.rows("""select tailcar_enqueue_job('explain', key => 'dead');
+                      select tailcar_record_death(outbox, 'DLQ', null) from outbox where destination = 'explain'""")
+        self.addCleanup(STACK.rows, "delete from job where job_key = 'dead'")
 
         message = alarms.after_monitor(STACK.now, inbox, "DeadJobs")
 
@@ -82,7 +83,9 @@ class Smoke(unittest.TestCase):
 
     def traces(self):
         """Everything that a run could leave: rows, messages, and versions of objects."""
-        tables = [name for (name,) in STACK.rows("select tablename::text from pg_tables where schemaname in ('public', 'tailcar_outbox')")]
+        tables = [
+            name for (name,) in STACK.rows("select tablename::text from pg_tables where schemaname in ('public', 'tailcar_outbox')")
+        ]
         # The reconciler adds to the charts each minute.
         tables = set(tables) - {"tailcar_throughput", "tailcar_type_throughput", "tailcar_backlog"}
         versions = STACK.client("s3").list_object_versions(Bucket=STACK.now["bucket"])

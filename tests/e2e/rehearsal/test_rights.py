@@ -109,8 +109,9 @@ def meet_a_held_job(destination):
     """Delivers a message whose job is held: the consumer hides the message until the lease ends."""
     job_id = uuid.uuid4().hex * 2
     STACK.rows(
-        "insert into job (job_id, job_type, destination, status, attempt_count, max_attempts, payload, claimed_by, lease_until)"
-        f" values ('{job_id}', '{destination}', '{destination}', 'CLAIMED', 1, 8, '{{}}',"
+        f"insert into job (job_id, job_type, destination, payload) values ('{job_id}', '{destination}', '{destination}', '{{}}');"
+        "insert into outbox (job_id, job_type, destination, status, attempt_count, max_attempts, sent_at, claimed_by, lease_until)"
+        f" values ('{job_id}', '{destination}', '{destination}', 'CLAIMED', 1, 8, now(),"
         " gen_random_uuid(), now() + interval '1 minute')"
     )
     event = event_of(f"{destination}-consumer")

@@ -74,6 +74,6 @@ class Upgrade(unittest.TestCase):
         """Jobs are unique by id, and so are a window's price job and its effects."""
         self.assertEqual(stack.count("select count(*) from collection_window"), windows)
         self.assertEqual(stack.count("select count(*) from job where job_type = 'price'"), windows)
-        self.assertEqual(stack.count("select count(*) from outbox_event where status <> 'PUBLISHED'"), 0)
+        self.assertEqual(stack.count("select count(*) from tailcar_messages where is_unsent"), 0)
         self.assertEqual(stack.count("select count(*) from quarantined_message"), 0)
         stack.until("every queue is empty", lambda: stack.waiting() == 0)

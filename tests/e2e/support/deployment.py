@@ -24,7 +24,6 @@ def fresh(build, parameters=None):
 
 
 class Deployment:
-
     def __init__(self, now, folder):
         self.now = now
         self.folder = folder
@@ -60,7 +59,7 @@ class Deployment:
         return self.rows(statement)[0][0]
 
     def jobs(self):
-        return dict(self.rows("select status, count(*) from job group by 1"))
+        return dict(self.rows("select status, count(*) from jobs group by 1"))
 
     def listen(self, wanted):
         """Switches polling on or off for all consumers' queues, and waits for it."""
@@ -73,9 +72,7 @@ class Deployment:
     def waiting(self):
         """Messages in the destinations' queues, visible or not."""
         sqs, names = self.client("sqs"), ["ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible"]
-        depths = [
-            sqs.get_queue_attributes(QueueUrl=url, AttributeNames=names)["Attributes"] for url in self.now["queues"].values()
-        ]
+        depths = [sqs.get_queue_attributes(QueueUrl=url, AttributeNames=names)["Attributes"] for url in self.now["queues"].values()]
         return sum(int(depth[name]) for depth in depths for name in names)
 
     def finish(self):

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 PATIENCE_S = 120
-ALL_DONE = "select from tailcar_outbox.job having bool_and(status = 'SUCCEEDED')"
+ALL_DONE = "select from tailcar_outbox.jobs having bool_and(status = 'SUCCEEDED')"
 
 
 def until(condition):

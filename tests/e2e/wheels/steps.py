@@ -91,7 +91,7 @@ class Steps:
         inbox = alarms.subscribe(self.stack, STACK)
 
         [[job]] = project.rows("""select job_id from tailcar_outbox.tailcar_enqueue_job('bonus', '{"user_id": 17}')""")
-        self.relay_until("select from tailcar_outbox.job where dead_reason = 'NO_ACCOUNT'")
+        self.relay_until("select from tailcar_outbox.jobs where dead_reason = 'NO_ACCOUNT'")
         assert "Destination accounts has dead jobs" in alarms.after_monitor(self.stack, inbox, "DeadJobs")["AlarmDescription"]
         project.rows("insert into account values (17, 0)")
         project.run("tailcar", "redrive", job, f"--stack={STACK}", "--why=repaired", "--yes")

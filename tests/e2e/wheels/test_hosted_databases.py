@@ -94,7 +94,7 @@ class TestHosted(Steps):
             assert quiet <= 8
             assert pooler.peak <= 14
             assert project.rows(NAMES) == [["tailcar"]]
-            assert project.rows("select max(attempt_count) from tailcar_outbox.job") == [[1]]
+            assert project.rows("select max(attempt_count) from tailcar_outbox.jobs") == [[1]]
             assert project.rows("select limits, count(*) > 100 from seen group by 1") == [["30s 5s t", True]]
 
     @pytest.mark.slow

@@ -68,7 +68,7 @@ class TestOnDemand(Steps):
         ]:
             self.write(code)
             assert self.effects_when_asleep(len(effects)) == effects
-        until(lambda: project.rows("select from tailcar_outbox.job where dead_reason = 'BROKEN'"))
+        until(lambda: project.rows("select from tailcar_outbox.jobs where dead_reason = 'BROKEN'"))
         assert "Destination step has dead jobs" in alarms.after_monitor(self.stack, inbox, "DeadJobs")["AlarmDescription"]
         assert project.run("tailcar", "smoke", f"--stack={STACK}") == "wake-up: ok\nstep: ok\n"
 

@@ -107,12 +107,12 @@ class TestMore(Steps):
         for key in "abcde":
             project.rows(f"select tailcar_outbox.tailcar_enqueue_in_group('acme', 'booking', key => '{key}')")
         self.invoke("reconciler")
-        self.relay_until("select from tailcar_outbox.job where job_key = 'c' and status = 'SUCCEEDED'")
+        self.relay_until("select from tailcar_outbox.jobs where job_key = 'c' and status = 'SUCCEEDED'")
         self.invoke("reconciler")
         self.invoke("relay")
 
         # The retry of b has used the fourth turn of the hour.
-        parked = "select job_key from tailcar_outbox.job where job_type = 'booking' and ready_at is not null order by 1"
+        parked = "select job_key from tailcar_outbox.tailcar_job_detail where job_type = 'booking' and is_parked order by 1"
         assert project.rows(parked) == [["d"], ["e"]]
         events = sqs.receive_message(QueueUrl=queue, MaxNumberOfMessages=10)["Messages"]
         assert [event["Body"] for event in events] == ["a1", "a2", "b1", "b2", "c1", "c2"]
