@@ -4,14 +4,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use sqlx::PgPool;
+use sqlx::{AssertSqlSafe, PgExecutor, PgPool};
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{ClaimedJob, JobRef, claim_suspect};
 use tailcar::attempt::finish;
-use tailcar::attempt::give_back::{self, ClaimEnd};
 use tailcar::job::JobStatus;
 use tailcar::repair::operator::order::{Order, Selection};
 use tailcar::{DeadReason, JobId, JobType, NewJob, enqueue};
+
+use crate::give_back::{self, ClaimEnd};
 
 /// The destination and the type of the jobs here.
 pub const DESTINATION: &str = "news";
@@ -41,7 +42,8 @@ pub async fn queued_job(db: &PgPool) -> JobId {
 /// The question that a message of the job's current generation asks.
 pub async fn asked(db: &PgPool, id: &JobId) -> JobRef {
     let generation =
-        sqlx::query_scalar("select redrive_generation from job where job_id = $1").bind(id.as_str());
+        sqlx::query_scalar("select redrive_generation from tailcar_job_detail where job_id = $1")
+            .bind(id.as_str());
     JobRef { job_id: id.clone(), redrive_generation: generation.fetch_one(db).await.unwrap() }
 }
 
@@ -85,7 +87,7 @@ pub async fn put_in_state(db: &PgPool, id: &JobId, status: JobStatus) {
 pub async fn end_lease(db: &PgPool, id: &JobId) {
     run(
         db,
-        "update job set lease_until = now() - interval '1 second' where job_id = $1 and status = 'CLAIMED'",
+        "update outbox set lease_until = now() - interval '1 second' where job_id = $1 and status = 'CLAIMED'",
         id,
     )
     .await;
@@ -94,7 +96,7 @@ pub async fn end_lease(db: &PgPool, id: &JobId) {
 /// Sets the wait of a job in RETRY to `wait` from now.
 pub async fn wait(db: &PgPool, id: &JobId, wait: Duration) {
     let moved = sqlx::query(
-        "update job set next_attempt_at = now() + make_interval(secs => $2) where job_id = $1 and status = 'RETRY'",
+        "update outbox set next_attempt_at = now() + make_interval(secs => $2) where job_id = $1 and status = 'RETRY'",
     )
     .bind(id.as_str())
     .bind(wait.as_secs_f64())
@@ -106,10 +108,10 @@ pub async fn wait(db: &PgPool, id: &JobId, wait: Duration) {
 
 /// Makes the job an hour older.
 pub async fn age(db: &PgPool, id: &JobId) {
-    run(db, "update job set enqueued_at = enqueued_at - interval '1 hour' where job_id = $1", id).await;
+    run(db, "update outbox set enqueued_at = enqueued_at - interval '1 hour' where job_id = $1", id).await;
 }
 
-/// Redrives a DEAD job as an operator does: a new generation, no attempts, a new event.
+/// Redrives a DEAD job as an operator does: a new generation, no attempts, a new message.
 pub async fn redrive(db: &PgPool, id: &JobId) {
     let selection = Selection::Ids(vec![id.clone()]);
     let order = Order { selection, dry_run: false, who: "ada".to_owned(), why: "a test".to_owned() };
@@ -126,16 +128,15 @@ async fn run(db: &PgPool, statement: &'static str, id: &JobId) {
     assert_eq!(moved.rows_affected(), 1, "{id} is not in the expected state");
 }
 
-/// The whole row.
+/// The job with its state and its message.
 pub async fn row(db: &PgPool, id: &JobId) -> Value {
-    sqlx::query_scalar("select to_jsonb(job) from job where job_id = $1")
+    sqlx::query_scalar("select to_jsonb(job) from tailcar_job_detail as job where job_id = $1")
         .bind(id.as_str())
         .fetch_one(db)
         .await
         .unwrap()
 }
 
-/// The state in the job's row.
 pub async fn state_of(db: &PgPool, id: &JobId) -> JobStatus {
     JobStatus::parse(row(db, id).await["status"].as_str().unwrap()).unwrap()
 }
@@ -148,4 +149,24 @@ pub async fn fence_of(db: &PgPool, id: &JobId) -> (Value, Value) {
 
 pub async fn dead_reason_of(db: &PgPool, id: &JobId) -> Option<String> {
     row(db, id).await["dead_reason"].as_str().map(str::to_owned)
+}
+
+/// Makes all unfinished jobs succeed whose row in `outbox` meets `condition`, in one statement.
+pub async fn succeed_where(db: impl PgExecutor<'_>, condition: &str) {
+    let succeed = format!(
+        "with ended as (delete from outbox where {condition} returning (tailcar_success_of(outbox, null)).*)
+         insert into job_success table ended"
+    );
+    sqlx::query(AssertSqlSafe(succeed)).execute(db).await.unwrap();
+}
+
+/// Makes all unfinished jobs die of `reason` whose row in `outbox` meets `condition`, in one statement.
+pub async fn die_where(db: impl PgExecutor<'_>, reason: &str, condition: &str) {
+    let die = format!("select count(tailcar_record_death(outbox, $1, null)) from outbox where {condition}");
+    sqlx::query(AssertSqlSafe(die)).bind(reason).execute(db).await.unwrap();
+}
+
+/// Describes each job that is not in exactly one state table, or whose rows contradict each other.
+pub async fn inconsistencies(db: impl PgExecutor<'_>) -> Vec<String> {
+    sqlx::query_scalar(include_str!("inconsistencies.sql")).fetch_all(db).await.unwrap()
 }

@@ -4,40 +4,56 @@ use std::time::Duration;
 
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgExecutor, PgPool};
 
-/// Inserts `count` jobs of `destination`, each with a NEW event, in one statement.
+/// Enqueues `count` jobs of `destination` with the same `payload`, in one statement.
 ///
-/// `label` keeps the jobs of several calls apart. All events have the same `body`.
-pub async fn fill(db: &PgPool, destination: &str, label: &str, count: i64, body: &str) -> sqlx::Result<()> {
+/// `label` keeps the jobs of several calls apart.
+pub async fn fill(
+    db: &PgPool,
+    destination: &str,
+    label: &str,
+    count: i64,
+    payload: &str,
+) -> sqlx::Result<()> {
     sqlx::query(
         r"
         -- testkit::outbox::fill
         with made as (
-            insert into job (job_id, job_type, destination, max_attempts, payload)
-            select encode(sha256(convert_to($1 || $2 || n, 'utf8')), 'hex'), $1, $1, 8, '{}'
+            insert into job (job_id, job_type, destination, payload)
+            select encode(sha256(convert_to($1 || $2 || n, 'utf8')), 'hex'), $1, $1, $4::jsonb
               from generate_series(1, $3) as n
             returning job_id
         )
-        insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body)
-        select $1 || ':' || job_id || ':0', job_id, $1, $1, 0, $4
+        insert into outbox (job_id, job_type, destination, max_attempts, send_at)
+        select job_id, $1, $1, 8, now()
           from made
         ",
     )
     .bind(destination)
     .bind(label)
     .bind(count)
-    .bind(body)
+    .bind(payload)
     .execute(db)
     .await?;
     Ok(())
 }
 
-/// The number of events of `destination` in `status`.
+/// What the attributes that the relay adds to an integration event count towards the size of its message.
+pub const EVENT_ATTRIBUTE_BYTES: usize = 124;
+
+/// Inserts `count` NEW integration events for `destination`. Their `body` may be one that `tailcar_publish` would refuse.
+pub async fn fill_events(db: &PgPool, destination: &str, count: i64, body: &str) -> sqlx::Result<()> {
+    sqlx::query("select tailcar_advance_sequence()").execute(db).await?;
+    let insert = "insert into integration_event (event_id, destination, body)
+                  select tailcar_random_id(), $1, $3 from generate_series(1, $2)";
+    sqlx::query(insert).bind(destination).bind(count).bind(body).execute(db).await?;
+    Ok(())
+}
+
+/// The number of jobs and integration events of `destination` whose message is NEW, PUBLISHED or DEAD, as `status` says.
 pub async fn count(db: &PgPool, destination: &str, status: &str) -> sqlx::Result<i64> {
-    sqlx::query_scalar("select count(*) from outbox_event where destination = $1 and status = $2")
-        .bind(destination)
-        .bind(status)
-        .fetch_one(db)
-        .await
+    let count = "select (select count(*) from jobs where destination = $1 and message_status = $2 and job_type <> 'tailcar-event')
+                      + (select count(*) from integration_event where destination = $1 and status = $2)";
+    sqlx::query_scalar(count).bind(destination).bind(status).fetch_one(db).await
 }
 
 /// Vacuums and analyzes `tables` until they have no dead rows, which would count as the cost of the next statement.
@@ -57,12 +73,12 @@ pub async fn vacuum(db: &PgPool, tables: &[&str]) {
     panic!("a snapshot keeps dead rows in {tables:?}");
 }
 
-/// Returns the result of `act`, and the buffers of `outbox_event` and its indexes that it touched.
+/// Returns the result of `act`, and the buffers that it touched in the two tables that the relay drains.
 pub async fn buffers_of<T>(
     db: &mut PgConnection,
     act: impl AsyncFnOnce(&mut PgConnection) -> T,
 ) -> sqlx::Result<(T, i64)> {
-    buffers_in(db, &["outbox_event"], act).await
+    buffers_in(db, &["outbox", "integration_event"], act).await
 }
 
 /// Returns the result of `act`, and the buffers of `tables` and their indexes that it touched. Runs it in

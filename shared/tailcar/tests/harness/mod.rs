@@ -50,7 +50,7 @@ async fn database_in_which_anything_else_was_changed_is_replaced() {
         "create type mood as enum ()",
         "create schema service",
         "drop table job_failure cascade",
-        "alter table job rename last_error to first_error",
+        "alter table outbox rename last_error to first_error",
         "alter table job set (fillfactor = 10)",
         "alter table job disable trigger user",
         "alter function tailcar_enqueue_job set work_mem = '1MB'",

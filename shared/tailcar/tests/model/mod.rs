@@ -1,5 +1,6 @@
 //! Tests the protocol against a model: random sequences of everything that can happen run on the real
-//! statements and on a small reference in memory. After every step all rows are compared.
+//! statements and on a small reference in memory. After every step all rows are compared, and each job must
+//! be in exactly one state table.
 //!
 //! A case is a list of operations. One that fails is shortened as far as possible and printed. The cases are
 //! always the same unless `MODEL_CASES`, `MODEL_STEPS` or `MODEL_SEED` is set. Time is moved by hand in both,
@@ -121,6 +122,9 @@ async fn step(
     let differences = rows::differences(&reference.rows(), &real.rows().await);
     if !differences.is_empty() {
         return Err(format!("after {operation:?} rows differ:\n{differences}"));
+    }
+    if let Some(broken) = real.inconsistencies().await.first() {
+        return Err(format!("after {operation:?}: {broken}"));
     }
     reference.check().map_err(|broken| format!("after {operation:?}: {broken}"))
 }

@@ -28,7 +28,7 @@ pub enum Step {
     BackOff,
     /// Finds the lane healthy.
     Recover,
-    /// As a worker, completes the newest claim, hides or marks its other events, and receives and claims what is due.
+    /// As a worker, completes the newest claim, hides or forgets the other jobs it has taken, and takes and claims what is due.
     Exchange {
         hides: bool,
     },
@@ -91,7 +91,7 @@ pub enum Operation {
     Cancel(Slot),
     /// Moves it to this many hours from now.
     Reschedule(Slot, i64),
-    /// In one transaction, so that the cancellation's trigger runs after both.
+    /// In one transaction.
     CancelAndReschedule(Slot, i64),
     RunNow(Slot),
     /// An operator pauses the destination for this many hours.
@@ -110,12 +110,10 @@ pub enum Operation {
     Expire,
     /// Events whose destination no relay drains are given up.
     BuryStrays,
-    /// The janitor removes old jobs with their events.
+    /// The janitor removes old jobs.
     Purge,
     /// Somebody deletes the job with SQL.
     DeleteJob(Slot),
-    /// Somebody deletes its events.
-    DeleteEvents(Slot),
     /// This many hours pass.
     Pass(i64),
 }
@@ -160,7 +158,7 @@ fn some_operations() -> impl Strategy<Value = Vec<Operation>> {
             2 => seldom::purged(),
             1 => seldom::blocked(),
             1 => seldom::conflicted(),
-            1 => seldom::eventless(),
+            1 => seldom::lost(),
             2 => seldom::scheduled(),
             2 => seldom::waiting(),
             1 => Just(seldom::killed()),
@@ -209,7 +207,6 @@ fn operation() -> impl Strategy<Value = Operation> {
         1 => Just(Op::BuryStrays),
         3 => Just(Op::Purge),
         1 => free().prop_map(Op::DeleteJob),
-        1 => any_slot().prop_map(Op::DeleteEvents),
         4 => (1..5_i64).prop_map(Op::Pass),
     ]
 }

@@ -3,10 +3,8 @@
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::finish::Completion;
 use tailcar::job::window::{Correction, Opened};
-use tailcar::relay::burial::Burial;
 use tailcar::relay::lease::LaneWrite;
 use tailcar::repair::dead_letter::decide::Mismatch;
-use tailcar::repair::janitor::Removed;
 use tailcar::{Cancellation, Enqueued, Rescheduling};
 
 use crate::model::reference::EventKey;
@@ -25,7 +23,7 @@ pub enum Outcome {
     Action(String),
     Ended(Ended),
     Released(Ended),
-    /// The destination is paused, for the given number of times since the last success.
+    /// The destination is paused, for the given number of times in a row.
     Paused {
         pauses: i32,
     },
@@ -35,9 +33,9 @@ pub enum Outcome {
     Read(Vec<EventKey>),
     /// What a worker has completed, and each event that it received with whether its job was claimed.
     Exchanged(Option<Completion>, Vec<(EventKey, bool)>),
-    /// How many events were changed.
+    /// How many messages were postponed, or need not be sent again.
     Rows(u64),
-    Burial(Burial),
+    Buried(u64),
     Verdicts(Vec<Decision>),
     /// What happened to each job of an operator's order.
     Moved(Vec<(Slot, Moved)>),
@@ -49,7 +47,7 @@ pub enum Outcome {
     Resumed(bool),
     Requeued(Vec<Slot>),
     Expired(Vec<Slot>),
-    Removed(Removed),
+    Removed(u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

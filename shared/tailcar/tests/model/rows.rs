@@ -11,7 +11,7 @@ use crate::model::subject::Slot;
 
 pub type Rows = BTreeMap<String, String>;
 
-/// A row of `job`.
+/// A job, in whichever table it is.
 #[derive(Debug)]
 #[expect(dead_code, reason = "read by Debug, which is what is compared")]
 pub struct JobRow {
@@ -20,7 +20,7 @@ pub struct JobRow {
     pub generation: i32,
     pub workflow: i32,
     pub reason: Option<String>,
-    pub due: i64,
+    pub due: Option<i64>,
     pub lease: Option<i64>,
     pub holder: Option<usize>,
     pub requeues: i32,
@@ -30,17 +30,17 @@ pub struct JobRow {
     pub dismissed: bool,
 }
 
-/// A row of `outbox_event`.
+/// The columns of an unfinished job's message.
 #[derive(Debug)]
 #[expect(dead_code, reason = "read by Debug, which is what is compared")]
-pub struct EventRow {
-    pub status: &'static str,
-    pub send_round: i32,
+pub struct MessageRow {
+    pub round: i32,
     pub returns: i32,
-    pub attempts: i32,
-    pub due: i64,
-    pub published: Option<i64>,
-    pub reason: Option<String>,
+    pub failures: i32,
+    pub due: Option<i64>,
+    pub sent: Option<i64>,
+    pub hidden: Option<i64>,
+    pub is_taken: bool,
 }
 
 /// The row of `lane`.

@@ -111,18 +111,18 @@ pub fn conflicted() -> impl Strategy<Value = Vec<Operation>> {
     })
 }
 
-/// A job loses its event, and its message reaches the dead-letter queue before the reconciler has noticed.
-pub fn eventless() -> impl Strategy<Value = Vec<Operation>> {
-    use Operation::{DeadLetter, DeleteEvents, Enqueue, Forge, Pass, Reconcile};
-    select(Slot::FREE.to_vec()).prop_map(|slot| {
-        vec![
-            Enqueue(slot),
-            Forge(slot, 0),
-            DeleteEvents(slot),
-            DeadLetter(every_message()),
-            Pass(SAFE_DELAY),
-            Reconcile,
-        ]
+/// A job's message is lost, and a copy may reach the dead-letter queue before the reconciler has noticed.
+pub fn lost() -> impl Strategy<Value = Vec<Operation>> {
+    use Step::{Mark, Read, Release, Send, Take};
+    (select(Slot::FREE.to_vec()), vec(0..4_usize, 0..3)).prop_map(|(slot, returned)| {
+        let mut operations = vec![Operation::Enqueue(slot)];
+        operations.extend([Take, Read, Send, Mark, Release].map(|step| Operation::Relay(0, step)));
+        operations.extend([
+            Operation::DeadLetter(returned),
+            Operation::Pass(SAFE_DELAY),
+            Operation::Reconcile,
+        ]);
+        operations
     })
 }
 
@@ -144,14 +144,11 @@ pub fn scheduled() -> impl Strategy<Value = Vec<Operation>> {
     })
 }
 
-/// A job fails or dies, perhaps without its event. Then somebody moves it, while an old message is still about.
+/// A job fails or dies. Then somebody moves it, while an old message is still about.
 pub fn waiting() -> impl Strategy<Value = Vec<Operation>> {
-    use Operation::{
-        Bury, Cancel, ClaimLast, DeleteEvents, DeleteJob, Enqueue, Forge, Pass, Reschedule, Retry,
-    };
+    use Operation::{Bury, Cancel, ClaimLast, DeleteJob, Enqueue, Forge, Pass, Reschedule, Retry};
     let slot = Slot::Plain;
-    let ends =
-        vec![vec![Retry(0)], vec![DeleteEvents(slot), Retry(0)], vec![Bury(0), Cancel(slot)], vec![Pass(2)]];
+    let ends = vec![vec![Retry(0)], vec![Bury(0), Cancel(slot)], vec![Pass(2)]];
     (select(ends), 0..4_i64).prop_map(move |(end, hours)| {
         let mut operations = vec![DeleteJob(slot), Enqueue(slot), Forge(slot, 0), ClaimLast];
         operations.extend(end);

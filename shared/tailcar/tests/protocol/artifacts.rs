@@ -73,8 +73,8 @@ async fn writer_that_fails_again_and_again_leaves_one_object(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn row_cannot_refer_to_a_key_that_is_pending(db: PgPool) {
     announced(&db, "a").await;
-    let job = "insert into job (job_id, job_type, destination, max_attempts, payload, artifact_key, artifact_offset, artifact_length)
-               values (repeat('0', 64), 'news', 'news', 1, '{}', 'a', 0, 1)";
+    let job = r#"select tailcar_enqueue('[{"job_type": "news", "destination": "news", "identity": {}, "payload": {},
+                                           "artifact": {"key": "a", "offset": 0, "length": 1}}]')"#;
     let refusal = sqlx::query(job).execute(&db).await.unwrap_err();
     assert_eq!(refusal.as_database_error().unwrap().constraint(), Some("job_artifact_fkey"));
 

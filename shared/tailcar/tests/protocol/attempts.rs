@@ -6,15 +6,16 @@ use sqlx::PgPool;
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Claim, claim_batch};
 use tailcar::attempt::finish;
-use tailcar::attempt::give_back::{self, ClaimEnd};
 use tailcar::attempt::report::{Kind, Report};
 use tailcar::job::JobStatus;
 use tailcar::relay::outbox::{Bounds, Cursor, read_due};
 use tailcar::{Backoff, JobId, NewJob};
+use testkit::give_back::{self, ClaimEnd};
 use testkit::jobs::{
     DESTINATION, LEASE, age, asked, claimed, dead_reason_of, end_lease, new_job, queued, queued_job, row,
     state_of,
 };
+use testkit::number::whole;
 
 const NOW: Duration = Duration::ZERO;
 
@@ -105,7 +106,7 @@ async fn destination_that_pauses_is_sent_nothing_and_runs_nothing(db: PgPool) {
     assert_eq!(answer(&db, &waiting).await, Answer::InOutbox);
     assert_eq!(answer(&db, &expired).await, Answer::Expired, "jobs expire during a pause");
     end_pause(&db).await;
-    assert_eq!(due().await, 2);
+    assert_eq!(due().await, 1);
     assert_eq!(answer(&db, &waiting).await, Answer::Won);
 }
 
@@ -153,6 +154,52 @@ async fn success_during_a_pause_does_not_end_it_but_shortens_the_next(db: PgPool
     assert!(next <= 2 * Backoff::DEFAULT.base, "{next:?}");
 }
 
+/// A worker records the outcomes of a batch in any order, and may do so in one transaction.
+#[testkit::test(OwnSchema)]
+async fn pause_does_not_double_after_a_success_in_whichever_order_refusal_and_success_are_recorded(
+    db: PgPool,
+) {
+    let busy = || Report { wait: Some(Duration::from_mins(1)), ..Report::new(Kind::Busy, "429") };
+    let seconds = "select ceil(date_part('epoch', paused_until - paused_at))::bigint from lane";
+    for (order, expected) in [
+        ("refusal", 120),
+        ("refusal refusal success", 60),
+        ("refusal success", 60),
+        ("refusal success refusal", 60),
+    ] {
+        for is_one_transaction in [false, true] {
+            sqlx::raw_sql("delete from job; delete from lane").execute(&db).await.unwrap();
+            let mut claims = Vec::new();
+            for _ in 0..4 {
+                claims.push(claim(&db, &queued_job(&db).await).await);
+            }
+            let mut session = db.acquire().await.unwrap();
+            if is_one_transaction {
+                sqlx::raw_sql("begin").execute(&mut *session).await.unwrap();
+            }
+            for (outcome, claim) in order.split(' ').zip(&claims) {
+                if outcome == "success" {
+                    assert_eq!(finish::complete(&mut *session, &[claim]).await.unwrap().len(), 1);
+                } else {
+                    let _ = give_back::fail(&mut *session, claim, busy()).await.unwrap();
+                }
+            }
+            if is_one_transaction {
+                sqlx::raw_sql("commit").execute(&mut *session).await.unwrap();
+            }
+            end_pause(&db).await;
+
+            let _ = give_back::fail(&db, &claims[3], busy()).await.unwrap();
+
+            assert_eq!(
+                whole(&db, seconds).await,
+                expected,
+                "{order}, in one transaction: {is_one_transaction}"
+            );
+        }
+    }
+}
+
 #[testkit::test(OwnSchema)]
 async fn busy_job_is_snoozed_although_its_destination_stays_locked(db: PgPool) {
     let claim = claim(&db, &queued_job(&db).await).await;
@@ -182,7 +229,7 @@ async fn attempt_is_kept_as_failed_only_when_it_has_ended(db: PgPool) {
     let id = queued_job(&db).await;
     let _ = claim(&db, &id).await;
     // As the reconciler does, which may not write failures.
-    sqlx::query("update job set last_requeued_at = now()").execute(&db).await.unwrap();
+    sqlx::query("update outbox set last_requeued_at = now()").execute(&db).await.unwrap();
     assert_eq!(failures().await, 0);
 
     end_lease(&db, &id).await;
@@ -203,7 +250,7 @@ async fn crash_is_told_from_a_failure_whatever_the_failure_says(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 5, ..new_job("crashes") }).await;
     let crashes = async || -> i32 {
         let query =
-            "select tailcar_outbox.tailcar_crashes(job_id, redrive_generation, attempt_count) from job";
+            "select tailcar_outbox.tailcar_crashes(job_id, redrive_generation, attempt_count) from outbox";
         sqlx::query_scalar(query).fetch_one(&db).await.unwrap()
     };
     let failed =
@@ -220,11 +267,10 @@ async fn crash_is_told_from_a_failure_whatever_the_failure_says(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn job_whose_process_has_died_stays_marked_until_its_handler_has_run_again(db: PgPool) {
     let id = queued(&db, &NewJob { max_attempts: 9, ..new_job("marked") }).await;
-    let give_back = "select tailcar_outbox.tailcar_give_back(job_id, claimed_by, attempt_count, redrive_generation, $1, '0', 'why', $2)
-                       from job";
+    let give_back = "select tailcar_outbox.tailcar_give_back(outbox, $1, '0', 'why', $2) from outbox";
     let read =
         "select last_ending, tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count)
-                  from job";
+                  from tailcar_job_detail";
 
     for (ending, reason, stored, shown) in [
         ("defer", None, "snoozed", "snoozed"),

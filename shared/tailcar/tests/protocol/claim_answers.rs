@@ -7,9 +7,10 @@ use tailcar::attempt::answer::Answer::{
     self, Early, Exhausted, Expired, Finished, Held, InOutbox, Stale, Superseded, Suspect, Unmatched, Won,
 };
 use tailcar::attempt::claim::{Answered, JobRef, claim_batch, claim_suspect};
-use tailcar::attempt::{finish, give_back};
+use tailcar::attempt::finish;
 use tailcar::job::JobStatus;
 use tailcar::{Identity, JobId, NewJob};
+use testkit::give_back;
 use testkit::jobs::{
     DESTINATION, LEASE, age, asked, claimed, dead_reason_of, end_lease, fence_of, new_job, put_in_state,
     queued, queued_job, redrive, row, state_of, wait,
@@ -143,9 +144,9 @@ async fn earlier_answer_goes_before_a_later_one(db: PgPool) {
     age(&db, &id).await;
     let claim = {
         // Claimed before it expires, so that its attempts are used up as well.
-        sqlx::query("update job set max_age = null").execute(&db).await.unwrap();
+        sqlx::query("update outbox set max_age = null").execute(&db).await.unwrap();
         let claim = claimed(&db, &id).await.claim;
-        sqlx::query("update job set max_age = interval '10 minutes'").execute(&db).await.unwrap();
+        sqlx::query("update outbox set max_age = interval '10 minutes'").execute(&db).await.unwrap();
         claim
     };
     corrected(&db, &window).await;
@@ -153,14 +154,14 @@ async fn earlier_answer_goes_before_a_later_one(db: PgPool) {
     assert_eq!(answer(&db, &id, 1).await, Unmatched);
     assert_eq!(answer(&db, &id, 0).await, Held);
     let _ = give_back::skip(&db, &claim, Duration::ZERO, "why").await.unwrap();
-    sqlx::query("update job set attempt_count = max_attempts").execute(&db).await.unwrap();
+    sqlx::query("update outbox set attempt_count = max_attempts").execute(&db).await.unwrap();
     wait(&db, &id, Duration::from_mins(1)).await;
     assert_eq!(answer(&db, &id, 0).await, Early);
     wait(&db, &id, Duration::ZERO).await;
     assert_eq!(answer(&db, &id, 0).await, Stale);
     assert_eq!(answer(&db, &id, 0).await, Finished);
     // No redrive would bring a stale job back; only the order of the answers matters here.
-    sqlx::query("update job set redrive_generation = 1").execute(&db).await.unwrap();
+    sqlx::query("update job_death set redrive_generation = 1").execute(&db).await.unwrap();
     assert_eq!(answer(&db, &id, 0).await, Superseded);
 }
 
@@ -219,9 +220,16 @@ async fn answer_that_is_no_move_leaves_every_column_as_it_was(db: PgPool) {
         (queued_job(&db).await, 1),
     ];
     for (id, generation) in kinds {
-        let before = row(&db, &id).await;
+        let mut before = row(&db, &id).await;
         let given = answer(&db, &id, generation).await;
-        assert_eq!(row(&db, &id).await, before, "{given:?}");
+        let after = row(&db, &id).await;
+        if given == InOutbox {
+            // Only its message changes.
+            for column in ["message_status", "sent_at", "send_at"] {
+                before[column] = after[column].clone();
+            }
+        }
+        assert_eq!(after, before, "{given:?}");
     }
 }
 
@@ -293,25 +301,20 @@ async fn each_job_of_a_batch_is_claimed_under_a_name_of_its_own(db: PgPool) {
 /// Whatever another transaction does to the row, it is not committed, so the message is kept.
 #[testkit::test(OwnSchema)]
 async fn row_that_is_locked_at_this_instant_is_held_whatever_the_snapshot_says(db: PgPool) {
-    let finished = in_state(&db, JobStatus::Dead).await;
-    let running = queued_job(&db).await;
+    let (waiting, running) = (queued_job(&db).await, queued_job(&db).await);
     let claim = claimed(&db, &running).await.claim;
-    let mut redriving = db.begin().await.unwrap();
-    sqlx::query("select from job where job_id = $1 for update")
-        .bind(finished.as_str())
-        .execute(&mut *redriving)
-        .await
-        .unwrap();
+    let mut cancelling = db.begin().await.unwrap();
+    tailcar::cancel(&mut cancelling, &waiting).await.unwrap();
     let mut completing = db.begin().await.unwrap();
     let _ = finish::complete(&mut *completing, &[&claim]).await.unwrap();
 
     let impatient = testkit::pools::crowd(&db, 1).await;
-    for id in [&finished, &running] {
+    for (id, has_lease) in [(&waiting, false), (&running, true)] {
         let answered = ask(&impatient, &[asked(&db, id).await]).await.remove(0);
-        assert_eq!((answered.answer, answered.wait), (Held, None));
+        assert_eq!((answered.answer, answered.wait.is_some()), (Held, has_lease));
     }
 
     completing.commit().await.unwrap();
-    redriving.rollback().await.unwrap();
-    assert_eq!(answer(&db, &running, 0).await, Finished);
+    cancelling.rollback().await.unwrap();
+    assert_eq!([answer(&db, &running, 0).await, answer(&db, &waiting, 0).await], [Finished, Won]);
 }

@@ -2,7 +2,8 @@
 
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::{Enqueued, JobId, NewJob, Part, enqueue, enqueue_one};
+use tailcar::relay::outbox::{Bounds, Cursor, read_due};
+use tailcar::{Enqueued, NewJob, Part, enqueue, enqueue_one};
 use testkit::jobs::{new_job, queued, row};
 use testkit::windows::{first_minute, opened};
 
@@ -13,12 +14,11 @@ async fn enqueued(db: &PgPool, jobs: &[NewJob]) -> Vec<Enqueued> {
     outcomes
 }
 
-async fn events_of(db: &PgPool, id: &JobId) -> Vec<(String, String, String, String)> {
-    sqlx::query_as("select event_id, event_type, destination, body from outbox_event where job_id = $1")
-        .bind(id.as_str())
-        .fetch_all(db)
-        .await
-        .unwrap()
+/// The ids and bodies that the relay would send now.
+async fn due(db: &PgPool) -> Vec<(String, String)> {
+    let bounds = Bounds { events: 10, bytes: 10_000, body_bytes: 1_000 };
+    let events = read_due(db, "news", Cursor::START, bounds).await.unwrap().events;
+    events.into_iter().map(|event| (event.key.event_id, event.body.unwrap())).collect()
 }
 
 #[testkit::test(OwnSchema)]
@@ -29,8 +29,7 @@ async fn new_job_has_one_event_that_wakes_it_up(db: PgPool) {
 
     let id = job.identity.job_id();
     let body = tailcar::job::Message::new("news", id.clone(), 0).to_body();
-    let expected = (format!("news:{id}:0"), "news".to_owned(), "news".to_owned(), body);
-    assert_eq!(events_of(&db, &id).await, [expected]);
+    assert_eq!(due(&db).await, [(id.to_string(), body)]);
 }
 
 #[testkit::test(OwnSchema)]
@@ -44,18 +43,18 @@ async fn same_job_again_is_a_silent_no_op(db: PgPool) {
     assert_eq!(enqueued(&db, &[again]).await, [Enqueued::Known]);
 
     assert_eq!(row(&db, &id).await, before);
-    assert_eq!(events_of(&db, &id).await.len(), 1);
+    assert_eq!(due(&db).await.len(), 1);
 }
 
 #[testkit::test(OwnSchema)]
-async fn known_job_whose_event_was_removed_gets_no_new_one(db: PgPool) {
+async fn known_job_whose_message_was_sent_gets_no_new_one(db: PgPool) {
     let job = new_job("a");
-    let id = queued(&db, &job).await;
-    sqlx::query("delete from outbox_event").execute(&db).await.unwrap();
+    queued(&db, &job).await;
+    sqlx::query("update outbox set send_at = null, sent_at = now()").execute(&db).await.unwrap();
 
     assert_eq!(enqueued(&db, &[job]).await, [Enqueued::Known]);
 
-    assert_eq!(events_of(&db, &id).await, []);
+    assert_eq!(due(&db).await, []);
 }
 
 #[testkit::test(OwnSchema)]
@@ -103,7 +102,7 @@ async fn first_of_two_in_one_call_is_created(db: PgPool) {
     let outcomes = enqueued(&db, &jobs).await;
 
     assert_eq!(outcomes, [Enqueued::Created, Enqueued::Created, Enqueued::Known, Enqueued::Conflict]);
-    assert_eq!(events_of(&db, &job.identity.job_id()).await.len(), 1);
+    assert_eq!(due(&db).await.len(), 2);
     assert_eq!(row(&db, &job.identity.job_id()).await["payload"], job.payload);
 }
 
@@ -134,11 +133,10 @@ async fn transaction_that_rolls_back_leaves_neither_job_nor_event(db: PgPool) {
     enqueue(&mut tx, &[new_job("a")]).await.unwrap();
     tx.rollback().await.unwrap();
 
-    let left: i64 =
-        sqlx::query_scalar("select (select count(*) from job) + (select count(*) from outbox_event)")
-            .fetch_one(&db)
-            .await
-            .unwrap();
+    let left: i64 = sqlx::query_scalar("select (select count(*) from job) + (select count(*) from outbox)")
+        .fetch_one(&db)
+        .await
+        .unwrap();
     assert_eq!(left, 0);
 }
 

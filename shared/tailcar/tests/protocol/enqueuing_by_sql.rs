@@ -30,13 +30,13 @@ async fn ids_are_the_same_byte_for_byte_however_the_identity_is_written(db: PgPo
     }
 }
 
-/// The job and the event of a transaction, without times and counters.
+/// The job and the outbox row of a transaction, without times and counters.
 async fn rows(tx: &mut PgConnection) -> Value {
     let rows = sqlx::query_scalar(
         "select jsonb_build_array(
-                    to_jsonb(job) - array['created_at', 'enqueued_at', 'requested_at', 'next_attempt_at'],
-                    to_jsonb(event) - array['created_at', 'next_attempt_at', 'sequence'])
-           from job join outbox_event event using (job_id)",
+                    to_jsonb(job) - array['created_at', 'requested_at'],
+                    to_jsonb(outbox) - array['created_at', 'enqueued_at', 'next_attempt_at', 'send_at', 'sequence'])
+           from job join outbox using (job_id)",
     );
     rows.fetch_one(tx).await.unwrap()
 }
@@ -105,8 +105,7 @@ async fn repeat_is_a_no_op_whoever_came_first(db: PgPool) {
     let said = outcomes(&mut tx, &format!("[{}]", jobs.join(",")), false).await.unwrap();
 
     assert_eq!(said, ["KNOWN", "CREATED", "KNOWN"]);
-    let events: i64 =
-        sqlx::query_scalar("select count(*) from outbox_event").fetch_one(&mut *tx).await.unwrap();
+    let events: i64 = sqlx::query_scalar("select count(*) from outbox").fetch_one(&mut *tx).await.unwrap();
     assert_eq!(events, 2);
 }
 
@@ -323,6 +322,6 @@ async fn job_of_a_long_transaction_is_as_old_as_itself_and_not_as_the_transactio
     enqueue_one(&mut tx, &by_rust).await.unwrap();
     outcomes(&mut tx, &format!("[{}]", mail(r#"{"n":1}"#, "{}")), false).await.unwrap();
 
-    let younger = "select count(*) from job where enqueued_at > now()";
+    let younger = "select count(*) from jobs where enqueued_at > now()";
     assert_eq!(sqlx::query_scalar::<_, i64>(younger).fetch_one(&mut *tx).await.unwrap(), 2);
 }

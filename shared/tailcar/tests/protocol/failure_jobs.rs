@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Answered, JobRef, claim_batch, claim_new_first};
-use tailcar::attempt::give_back;
 use tailcar::database::Declarations;
 use tailcar::database::job_types::Declaration;
 use tailcar::job::JobStatus;
 use tailcar::{DeadReason, Job, JobId, JobType, NewJob};
+use testkit::give_back;
 use testkit::jobs::{
     DESTINATION, LEASE, age, asked, claimed, end_lease, new_job, put_in_state, queued, queued_job, redrive,
     row,
@@ -39,9 +39,10 @@ async fn dead(db: &PgPool) -> JobId {
     id
 }
 
-/// The failure jobs of a job that have their event, oldest first.
+/// The failure jobs of a job that have their message, oldest first.
 async fn failure_jobs(db: &PgPool, id: &JobId) -> Vec<JobId> {
-    let ids = "select job_id from job join outbox_event using (job_id) where death ->> 'job_id' = $1 order by sequence";
+    let ids =
+        "select job_id from job join outbox using (job_id) where death ->> 'job_id' = $1 order by sequence";
     let ids: Vec<String> = sqlx::query_scalar(ids).bind(id.as_str()).fetch_all(db).await.unwrap();
     ids.into_iter().map(|id| id.try_into().unwrap()).collect()
 }
@@ -66,10 +67,7 @@ async fn each_cause_of_death_enqueues_one_failure_job_that_can_read_it(db: PgPoo
     claimed(&db, &crashed).await;
     end_lease(&db, &crashed).await;
     age(&db, &expired).await;
-    let bury = format!(
-        "select tailcar_bury(array[event_id], '{{0}}', '{{NO_QUEUE}}', '{{gone}}', 'UNSENDABLE')
-           from outbox_event where job_id = '{unsendable}'"
-    );
+    let bury = format!("select tailcar_bury('{{{unsendable}}}', '{{0}}', '{{NO_QUEUE}}', '{{gone}}')");
     execute(&db, &bury).await;
 
     for (id, reason, error) in [
@@ -150,7 +148,7 @@ async fn failure_job_that_is_redriven_together_with_its_dead_job_is_skipped(db: 
 async fn failure_job_still_runs_after_its_dead_job_was_dismissed_cancelled_or_deleted(db: PgPool) {
     declare(&db).await;
     for statement in [
-        "update job set dismissed_at = now()",
+        "update job_death set dismissed_at = now()",
         "select tailcar_cancel_job(job_id) from job",
         "delete from job",
     ] {
@@ -171,7 +169,7 @@ async fn death_waits_for_no_other_row_and_its_rollback_takes_the_failure_job_alo
     redrive(&db, &id).await;
     let claim = claimed(&db, &id).await.claim;
     let mut neighbour = db.begin().await.unwrap();
-    let locks = "select from tailcar_job_type for update; select from outbox_event for update;
+    let locks = "select from tailcar_job_type for update; select from outbox where is_failure_job for update;
                  select from job where death is not null for update";
     sqlx::raw_sql(locks).execute(&mut *neighbour).await.unwrap();
     let mut tx = db.begin_with("begin; set local lock_timeout = '1ms'").await.unwrap();
@@ -188,7 +186,7 @@ async fn death_waits_for_no_other_row_and_its_rollback_takes_the_failure_job_alo
 async fn jobs_that_expire_in_one_statement_get_one_failure_job_each(db: PgPool) {
     declare(&db).await;
     let jobs = "select tailcar_enqueue_job('news', jsonb_build_object('n', n), max_age => '1 min') from generate_series(1, 500) as n;
-                update job set enqueued_at = now() - interval '1 hour'";
+                update outbox set enqueued_at = now() - interval '1 hour'";
     execute(&db, jobs).await;
     let ids: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
     let message = |id: &String| JobRef { job_id: id.parse().unwrap(), redrive_generation: 0 };
@@ -198,10 +196,7 @@ async fn jobs_that_expire_in_one_statement_get_one_failure_job_each(db: PgPool) 
 
     let pairs = "select count(*) from job as failure
                    join job as dead on dead.job_id = failure.death ->> 'job_id' and dead.payload = failure.payload";
-    assert_eq!(
-        (whole(&db, pairs).await, whole(&db, "select count(*) from outbox_event").await),
-        (500, 1_000)
-    );
+    assert_eq!((whole(&db, pairs).await, whole(&db, "select count(*) from outbox").await), (500, 500));
 }
 
 #[testkit::test(OwnSchema)]
@@ -214,11 +209,9 @@ async fn statement_that_ends_large_jobs_without_a_claim_leaves_some_to_the_next(
     let expired = "truncate job cascade;
                    select tailcar_enqueue_in_group('acme', 'news', jsonb_build_object('n', array_fill(1e131000, '{15}')), max_age => '1 min')
                      from generate_series(1, 20);
-                   -- Naming finished_at has the trigger record the earlier expiry.
-                   update job set enqueued_at = now() - interval '1 hour', finished_at = null";
-    let bury = "select tailcar_bury(array_agg(event_id), array_agg(send_round), array_agg('NO_QUEUE'::text), array_agg('gone'::text),
-                                    'UNSENDABLE')
-                  from outbox_event where event_type = 'news' and status = 'NEW'";
+                   update outbox set enqueued_at = now() - interval '1 hour'";
+    let bury = "select tailcar_bury(array_agg(job_id), array_agg(send_round), array_agg('NO_QUEUE'::text), array_agg('gone'::text))
+                  from outbox where job_type = 'news'";
     for statement in ["select tailcar_admit('news')", bury] {
         execute(&db, expired).await;
 

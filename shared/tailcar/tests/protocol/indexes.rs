@@ -5,7 +5,8 @@ use std::time::Duration;
 use sqlx::PgPool;
 use tailcar::artifact::rows::{reclaim, refer};
 use tailcar::attempt::claim::claim_suspect;
-use testkit::jobs::{DESTINATION, LEASE, asked, queued_job};
+use tailcar::{NewJob, Part};
+use testkit::jobs::{DESTINATION, LEASE, asked, new_job, queued};
 use testkit::outbox::{buffers_in, fill};
 
 /// Foreign keys for which a change of the referenced row reads unrelated rows. An index serves one if its
@@ -34,8 +35,8 @@ async fn unindexed(db: &PgPool) -> Vec<String> {
 async fn every_foreign_key_has_an_index(db: PgPool) {
     assert_eq!(unindexed(&db).await, [""; 0]);
 
-    let useless = "drop index job_by_artifact, collection_window_by_artifact, news_revision_by_artifact;
-                   create index on job (artifact_key) where finished_at is null;
+    let useless = "drop index job_artifact_by_key, collection_window_by_artifact, news_revision_by_artifact;
+                   create index on job_artifact (artifact_key) where job_id > '8';
                    create index on collection_window (artifact_state);
                    create index on news_revision (feed, artifact_key)";
     sqlx::raw_sql(useless).execute(&db).await.unwrap();
@@ -48,17 +49,20 @@ async fn every_foreign_key_has_an_index(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn artifact_changes_state_without_reading_other_jobs(db: PgPool) {
     fill(&db, "news", "history", 5_000, "{}").await.unwrap();
+    testkit::artifacts::referenced(&db, "of all").await;
     let pending = "insert into artifact (key, owner, sha256, size_bytes)
                    select n, 'test', repeat('a', 64), 1 from generate_series(1, 20) as n;
-                   analyze job";
+                   insert into job_artifact select job_id, 'of all' from job;
+                   analyze job_artifact";
     sqlx::raw_sql(pending).execute(&db).await.unwrap();
 
-    let (reclaimed, buffers) = buffers_in(&mut db.acquire().await.unwrap(), &["job"], async |db| {
-        refer(&mut *db, "1").await.unwrap();
-        reclaim(db, Duration::ZERO, 100).await.unwrap()
-    })
-    .await
-    .unwrap();
+    let (reclaimed, buffers) =
+        buffers_in(&mut db.acquire().await.unwrap(), &["job", "job_artifact"], async |db| {
+            refer(&mut *db, "1").await.unwrap();
+            reclaim(db, Duration::ZERO, 100).await.unwrap()
+        })
+        .await
+        .unwrap();
 
     assert_eq!(reclaimed, 19);
     assert!((1..=20 * 5).contains(&buffers), "{buffers} buffers of jobs for 20 artifacts");
@@ -66,11 +70,11 @@ async fn artifact_changes_state_without_reading_other_jobs(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn claim_of_a_job_with_an_artifact_is_a_hot_update(db: PgPool) {
-    const HOT: &str = "select pg_stat_get_xact_tuples_hot_updated('job'::regclass)";
-    let job = asked(&db, &queued_job(&db).await).await;
+    const HOT: &str = "select pg_stat_get_xact_tuples_hot_updated('outbox'::regclass)";
     testkit::artifacts::referenced(&db, "a").await;
-    let with_artifact = "update job set artifact_key = 'a', artifact_offset = 0, artifact_length = 1";
-    sqlx::query(with_artifact).execute(&db).await.unwrap();
+    let artifact = Some(Part { key: "a".to_owned(), offset: 0, length: 1 });
+    let job = asked(&db, &queued(&db, &NewJob { artifact, ..new_job("a") }).await).await;
+    sqlx::query("select tailcar_mark_published(array[job_id], '{0}') from job").execute(&db).await.unwrap();
     let mut tx = db.begin().await.unwrap();
 
     let before: i64 = sqlx::query_scalar(HOT).fetch_one(&mut *tx).await.unwrap();

@@ -25,8 +25,9 @@ async fn text(db: &PgPool, query: &str) -> String {
 /// Enqueues a job; returns its destination, attempts and age.
 async fn enqueue(db: &PgPool, arguments: &str) -> String {
     let id = text(db, &format!("select job_id from tailcar_outbox.tailcar_enqueue_job({arguments})")).await;
-    let row =
-        format!("select concat_ws(' ', destination, max_attempts, max_age) from job where job_id = '{id}'");
+    let row = format!(
+        "select concat_ws(' ', destination, max_attempts, max_age) from tailcar_job_detail where job_id = '{id}'"
+    );
     text(db, &row).await
 }
 
@@ -68,9 +69,13 @@ async fn claim(db: &PgPool, id: &str) -> String {
     if answered.answer == Answer::Suspect {
         answered = claim_suspect(db, "mail", &asked, HOUR).await.unwrap();
     }
-    let limits =
-        text(db, &format!("select concat_ws(' ', max_attempts, max_age) from job where job_id = '{id}'"))
-            .await;
+    let limits = text(
+        db,
+        &format!(
+            "select concat_ws(' ', max_attempts, max_age) from tailcar_job_detail where job_id = '{id}'"
+        ),
+    )
+    .await;
     format!("{:?} {limits}", answered.answer)
 }
 
@@ -91,9 +96,9 @@ async fn job_gets_what_it_omits_from_its_type_or_else_a_day_of_retries(db: PgPoo
 async fn job_without_a_type_outlasts_an_outage_of_a_day(db: PgPool) {
     enqueue(&db, "'unknown'").await;
     let attempt = "select state
-                     from outbox_event, tailcar_claim('unknown', body, '1 minute') as claim,
+                     from job, tailcar_claim('unknown', tailcar_message(1, job.job_type, job.job_id, 0), '1 minute') as claim,
                           tailcar_fail(claim.job_id, token, 'transient', 'down')";
-    let wait = "update job set next_attempt_at = now() from job as before
+    let wait = "update outbox set next_attempt_at = now() from outbox as before
                 returning date_part('epoch', before.next_attempt_at - now())";
     let mut seconds = 0.0;
 
@@ -133,7 +138,7 @@ async fn explicit_values_win_except_over_a_single_attempt_whenever_the_type_is_d
 #[testkit::test(OwnSchema)]
 async fn job_that_is_older_than_the_max_age_of_a_later_declaration_never_starts(db: PgPool) {
     let id = text(&db, &WRITERS[0]("welcome", &[])).await;
-    sqlx::query("update job set enqueued_at = now() - interval '2 hours'").execute(&db).await.unwrap();
+    sqlx::query("update outbox set enqueued_at = now() - interval '2 hours'").execute(&db).await.unwrap();
 
     add_missing(&db, &declared(WELCOME)).await.unwrap();
 
@@ -143,7 +148,7 @@ async fn job_that_is_older_than_the_max_age_of_a_later_declaration_never_starts(
 #[testkit::test(OwnSchema)]
 async fn job_that_has_failed_does_not_start_again_once_its_type_has_a_single_attempt(db: PgPool) {
     let id = text(&db, &WRITERS[0]("welcome", &[("max_attempts", 20)])).await;
-    sqlx::query("update job set status = 'RETRY', attempt_count = 2").execute(&db).await.unwrap();
+    sqlx::query("update outbox set status = 'RETRY', attempt_count = 2").execute(&db).await.unwrap();
 
     add_missing(&db, &declared(WELCOME.max_attempts(1))).await.unwrap();
 
@@ -181,7 +186,7 @@ mod needs_session {
         let enqueue = format!("set local role {role}; select tailcar_outbox.tailcar_enqueue_job('welcome')");
         sqlx::raw_sql(AssertSqlSafe(enqueue)).execute(&db).await.unwrap();
 
-        assert_eq!(text(&db, "select destination || max_attempts from job").await, "mail40");
+        assert_eq!(text(&db, "select destination || max_attempts from jobs").await, "mail40");
     }
 }
 

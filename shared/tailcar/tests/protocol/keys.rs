@@ -91,10 +91,12 @@ fn order(key: &str) -> Order {
 
 /// Makes it seem that all jobs were requested so much earlier.
 async fn elapse(db: &PgPool, minutes: i32) {
-    let earlier = ["created_at", "requested_at", "enqueued_at"]
-        .map(|column| format!("{column} = {column} - $1 * interval '1 min'"));
-    let update = format!("update job set {}", earlier.join(", "));
-    sqlx::query(AssertSqlSafe(update)).bind(minutes).execute(db).await.unwrap();
+    for (table, time) in [("job", "requested_at"), ("outbox", "enqueued_at")] {
+        let earlier =
+            ["created_at", time].map(|column| format!("{column} = {column} - $1 * interval '1 min'"));
+        let update = format!("update {table} set {}", earlier.join(", "));
+        sqlx::query(AssertSqlSafe(update)).bind(minutes).execute(db).await.unwrap();
+    }
 }
 
 #[testkit::test(OwnSchema)]

@@ -10,6 +10,7 @@ mod identities;
 mod indexes;
 mod job_types;
 mod keys;
+mod moves;
 mod other_transitions;
 mod payloads;
 mod periodic;

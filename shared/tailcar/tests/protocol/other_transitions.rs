@@ -7,7 +7,7 @@ use std::time::Duration;
 use sqlx::PgPool;
 use tailcar::JobId;
 use tailcar::attempt::claim::{JobRef, claim_suspect};
-use tailcar::job::{JobStatus, event_id};
+use tailcar::job::JobStatus;
 use tailcar::relay::burial::{self, Unsendable};
 use tailcar::relay::outbox::EventKey;
 use tailcar::repair::operator::dismiss::dismiss;
@@ -46,24 +46,29 @@ impl Move {
     /// Creates what the move needs besides the job's state.
     async fn prepare(self, db: &PgPool, id: &JobId) {
         match self {
-            Self::Expire => run(db, "update job set max_age = interval '1 hour' where job_id = $1", id).await,
+            Self::Expire => {
+                run(db, "update outbox set max_age = interval '1 hour' where job_id = $1", id).await
+            }
             Self::Exhaust => {
-                run(db, "update job set attempt_count = max_attempts where job_id = $1", id).await;
+                run(db, "update outbox set attempt_count = max_attempts where job_id = $1", id).await;
             }
             Self::Requeue => publish(db, id).await,
-            Self::Refuse | Self::Redrive | Self::Dismiss => {}
+            Self::Refuse => {
+                run(db, "update outbox set send_at = now(), sent_at = null where job_id = $1", id).await
+            }
+            Self::Redrive | Self::Dismiss => {}
         }
     }
 
-    /// Makes the move for a message or event of `generation`.
-    async fn make(self, db: &PgPool, id: &JobId, generation: i32) {
-        let asked = JobRef { job_id: id.clone(), redrive_generation: generation };
+    /// Makes the move for the job's first message.
+    async fn make(self, db: &PgPool, id: &JobId) {
+        let asked = JobRef { job_id: id.clone(), redrive_generation: 0 };
         match self {
             Self::Expire | Self::Exhaust => {
                 claim_suspect(db, DESTINATION, &asked, LEASE).await.unwrap();
             }
             Self::Refuse => {
-                let key = EventKey { event_id: event_id(DESTINATION, id, generation), send_round: 0 };
+                let key = EventKey { event_id: id.to_string(), send_round: 0 };
                 let refused = Unsendable { key, reason: "REFUSED", error: "why".to_owned() };
                 burial::bury(db, &[refused]).await.unwrap();
             }
@@ -88,18 +93,16 @@ async fn run(db: &PgPool, statement: &'static str, id: &JobId) {
 }
 
 async fn publish(db: &PgPool, id: &JobId) {
-    let sent = "update outbox_event set status = 'PUBLISHED', published_at = now() where job_id = $1";
+    let sent = "update outbox set send_at = null, sent_at = now() where job_id = $1";
     run(db, sent, id).await;
 }
 
-/// Lets a day pass for the job and its events.
+/// Lets a day pass for the job and its message.
 async fn a_day_passes(db: &PgPool, id: &JobId) {
-    let job = "update job set next_attempt_at = next_attempt_at - interval '1 day',
-                      lease_until = lease_until - interval '1 day',
+    let job = "update outbox set next_attempt_at = next_attempt_at - interval '1 day',
+                      lease_until = lease_until - interval '1 day', sent_at = sent_at - interval '1 day',
                       enqueued_at = enqueued_at - interval '1 day' where job_id = $1";
     run(db, job, id).await;
-    run(db, "update outbox_event set published_at = published_at - interval '1 day' where job_id = $1", id)
-        .await;
 }
 
 /// A job in `status` that `step` could move.
@@ -118,7 +121,7 @@ async fn move_without_a_claim_goes_where_the_table_says_from_every_state(db: PgP
             a_day_passes(&db, &id).await;
             let before = row(&db, &id).await;
 
-            step.make(&db, &id, 0).await;
+            step.make(&db, &id).await;
 
             match step.transition().apply(from) {
                 Ok(to) => assert_eq!(state_of(&db, &id).await, to, "{step:?} from {from}"),
@@ -138,10 +141,10 @@ async fn live_lease_stops_every_move_but_its_holders(db: PgPool) {
     for step in Move::ALL {
         let id = job_for(&db, step, JobStatus::Claimed).await;
         a_day_passes(&db, &id).await;
-        run(&db, "update job set lease_until = now() + interval '1 hour' where job_id = $1", &id).await;
+        run(&db, "update outbox set lease_until = now() + interval '1 hour' where job_id = $1", &id).await;
         let before = row(&db, &id).await;
 
-        step.make(&db, &id, 0).await;
+        step.make(&db, &id).await;
 
         assert_eq!(row(&db, &id).await, before, "{step:?}");
     }
@@ -159,7 +162,7 @@ async fn message_or_event_of_an_older_generation_moves_nothing(db: PgPool) {
             a_day_passes(&db, &id).await;
             let before = row(&db, &id).await;
 
-            step.make(&db, &id, 0).await;
+            step.make(&db, &id).await;
 
             assert_eq!(row(&db, &id).await, before, "{step:?} from {from}");
         }

@@ -15,7 +15,7 @@ fn with_attribute(name: &str, value: &str) -> NewEvent {
 }
 
 async fn count(db: &PgPool) -> i64 {
-    sqlx::query_scalar("select count(*) from outbox_event").fetch_one(db).await.unwrap()
+    sqlx::query_scalar("select count(*) from integration_event").fetch_one(db).await.unwrap()
 }
 
 #[testkit::test(OwnSchema)]
@@ -59,9 +59,9 @@ async fn event_is_written_if_the_one_with_its_id_vanishes_meanwhile(db: PgPool) 
     let mut tx = db.acquire().await.unwrap();
     let old = publish(&mut tx, &event).await.unwrap();
     let janitor = "create function clean() returns trigger language plpgsql as
-                       $$ begin delete from outbox_event where status = 'PUBLISHED'; return null; end $$;
-                   create trigger clean after insert on outbox_event execute function clean();
-                   update outbox_event set status = 'PUBLISHED', published_at = now()";
+                       $$ begin delete from integration_event where status = 'PUBLISHED'; return null; end $$;
+                   create trigger clean after insert on integration_event execute function clean();
+                   update integration_event set status = 'PUBLISHED', published_at = now()";
     sqlx::raw_sql(janitor).execute(&mut *tx).await.unwrap();
 
     assert_ne!(publish(&mut tx, &event).await.unwrap(), old);

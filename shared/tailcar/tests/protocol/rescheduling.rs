@@ -6,7 +6,7 @@ use tailcar::{JobState, JobStatus, Payload, Rescheduling};
 use testkit::jobs::put_in_state;
 use testkit::number::whole;
 
-use crate::protocol::scheduling::{Reminder, call, remind, tomorrow};
+use crate::protocol::scheduling::{Reminder, assert_relay_does_not_wait, call, remind, tomorrow};
 
 #[testkit::test(OwnSchema)]
 async fn job_is_moved_exactly_if_it_waits_or_was_cancelled(db: PgPool) {
@@ -40,7 +40,7 @@ async fn job_is_moved_exactly_if_it_waits_or_was_cancelled(db: PgPool) {
 async fn only_attempt_that_has_begun_is_not_given_back_by_cancelling_first(db: PgPool) {
     for (key, expected) in [("begun", "(TOO_LATE,cancelled)"), ("waiting", "(RESCHEDULED,cancelled)")] {
         let id = remind(&db, key, Utc::now()).await;
-        sqlx::query("update job set max_attempts = 1").execute(&db).await.unwrap();
+        sqlx::query("update outbox set max_attempts = 1").execute(&db).await.unwrap();
         if key == "begun" {
             put_in_state(&db, &id, JobStatus::Claimed).await;
         }
@@ -64,7 +64,8 @@ async fn appointment_that_moves_away_and_back_has_one_reminder_for_its_tenant(db
 
         tx.commit().await.unwrap();
         assert_eq!(back, Rescheduling::Rescheduled { was: JobState::Cancelled });
-        let events = "select e.next_attempt_at, ordering_key from outbox_event e join job using (job_id) where job_key = $1";
+        let events =
+            "select send_at, outbox.ordering_key from outbox join job using (job_id) where job_key = $1";
         let events: Vec<(DateTime<Utc>, String)> =
             sqlx::query_as(events).bind(constraints).fetch_all(&db).await.unwrap();
         assert_eq!(events, [(first, "acme".to_owned())]);
@@ -73,18 +74,14 @@ async fn appointment_that_moves_away_and_back_has_one_reminder_for_its_tenant(db
 
 #[testkit::test(OwnSchema)]
 async fn move_that_is_not_committed_does_not_stall_the_relay(db: PgPool) {
-    remind(&db, "a", tomorrow()).await;
+    let id = remind(&db, "a", tomorrow()).await;
     for time in [DateTime::<Utc>::MIN_UTC, tomorrow() + TimeDelta::days(1)] {
         let mut tx = db.begin().await.unwrap();
 
         let moved = Reminder::reschedule(&mut tx, "a", time).await.unwrap();
 
         assert_eq!(moved, Rescheduling::Rescheduled { was: JobState::Scheduled });
-        assert_eq!(
-            whole(&db, "select count(*) from (select from outbox_event for update skip locked) as free")
-                .await,
-            1
-        );
+        assert_relay_does_not_wait(&db, &id).await;
         tx.rollback().await.unwrap();
     }
 }

@@ -7,13 +7,15 @@ use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::attempt::finish::complete;
 use tailcar::monitor::gauges;
-use tailcar::relay::outbox::{self, Bounds, Cursor};
+use tailcar::relay::burial::{self, Unsendable};
+use tailcar::relay::outbox::{self, Bounds, Cursor, EventKey, Postponed};
 use tailcar::repair::reconciler::{self, Pace, Position};
 use tailcar::{Cancellation, JobId, JobState, JobStatus, JobType, Payload, cancel, enqueue_all, job_state};
 use testkit::jobs::{DESTINATION, claimed, put_in_state, queued_job, redrive};
 use testkit::locks::wait_for_waiting;
 use testkit::number::whole;
 use testkit::outbox::buffers_in;
+use testkit::pools::crowd;
 
 const BOUNDS: Bounds = Bounds { events: 10, bytes: 10_000, body_bytes: 1_000 };
 
@@ -32,6 +34,17 @@ pub async fn remind(db: &PgPool, key: &str, time: DateTime<Utc>) -> JobId {
     Reminder.key(key).run_at(time).enqueue(&mut db.acquire().await.unwrap()).await.unwrap().id
 }
 
+/// Runs each statement of the relay for a job that is locked, with a short lock timeout.
+pub async fn assert_relay_does_not_wait(db: &PgPool, id: &JobId) {
+    let (db, key) = (&crowd(db, 1).await, EventKey { event_id: id.to_string(), send_round: 0 });
+    let failed = Postponed { key: key.clone(), delay: Duration::ZERO, error: "why".to_owned() };
+    let refused = Unsendable { key: key.clone(), reason: "REFUSED", error: "why".to_owned() };
+    assert!(outbox::read_due(db, DESTINATION, Cursor::START, BOUNDS).await.unwrap().events.is_empty());
+    assert_eq!(outbox::mark_published(db, &[key]).await.unwrap(), 0);
+    assert_eq!(outbox::postpone(db, &[failed]).await.unwrap(), 0);
+    assert_eq!(burial::bury(db, &[refused]).await.unwrap(), 0);
+}
+
 /// The result of a function of the outbox as text, or its error.
 pub async fn call(db: &PgPool, function: &str) -> String {
     let select =
@@ -40,7 +53,7 @@ pub async fn call(db: &PgPool, function: &str) -> String {
 }
 
 #[testkit::test(OwnSchema)]
-async fn every_time_that_an_older_release_reads_is_the_due_time(db: PgPool) {
+async fn every_time_of_a_scheduled_job_is_its_due_time(db: PgPool) {
     let due = tomorrow();
     remind(&db, "rust", due).await;
     let redriven = remind(&db, "cancelled and redriven", due).await;
@@ -49,13 +62,12 @@ async fn every_time_that_an_older_release_reads_is_the_due_time(db: PgPool) {
     call(&db, &format!("enqueue_job('reminder', '{{}}', 'sql', '{DESTINATION}', run_at => '{due}')")).await;
     remind(&db, "sql", due).await;
 
-    let times = "select job_key, job.status, array[enqueued_at, job.next_attempt_at, event.next_attempt_at, event.created_at]
-                   from job join outbox_event as event using (job_id) order by 1";
-    let found: Vec<(String, String, [DateTime<Utc>; 4])> =
+    let times = "select job_key, status, array[enqueued_at, next_attempt_at, send_at] from tailcar_job_detail order by 1";
+    let found: Vec<(String, String, [DateTime<Utc>; 3])> =
         sqlx::query_as(times).fetch_all(&db).await.unwrap();
     assert_eq!(
         found,
-        ["cancelled and redriven", "rust", "sql"].map(|key| (key.to_owned(), "PENDING".to_owned(), [due; 4]))
+        ["cancelled and redriven", "rust", "sql"].map(|key| (key.to_owned(), "PENDING".to_owned(), [due; 3]))
     );
     assert_eq!(Reminder::state(&db, "sql").await.unwrap(), Some(JobState::Scheduled));
     assert_eq!(call(&db, "job_state('reminder', 'rust')").await, "scheduled");
@@ -70,7 +82,7 @@ async fn time_in_the_past_is_now_and_one_beyond_the_calendar_is_refused(db: PgPo
     let never = Reminder.run_at(DateTime::<Utc>::MAX_UTC).enqueue(&mut db.acquire().await.unwrap()).await;
 
     assert_eq!(
-        whole(&db, "select count(*) from job where enqueued_at between created_at and now()").await,
+        whole(&db, "select count(*) from jobs where enqueued_at between created_at and now()").await,
         3
     );
     assert!(format!("{never:?}").contains("after the year 9999"), "{never:?}");
@@ -83,9 +95,9 @@ async fn scheduled_jobs_count_in_no_gauge_and_more_of_them_cost_nothing_more(db:
     let (mut connection, mut costs) = (db.acquire().await.unwrap(), Vec::new());
     for count in [3_000, 9_000] {
         enqueue_all(&mut connection, (0..count).map(|_| Reminder.run_at(tomorrow()))).await.unwrap();
-        sqlx::query("analyze job, outbox_event").execute(&db).await.unwrap();
+        sqlx::query("analyze job, outbox").execute(&db).await.unwrap();
 
-        let minute = buffers_in(&mut connection, &["job", "outbox_event"], async |db| {
+        let minute = buffers_in(&mut connection, &["job", "outbox"], async |db| {
             assert_eq!(gauges::unfinished(&mut *db).await.unwrap()[0].count, 1);
             assert_eq!(gauges::new_events(&mut *db).await.unwrap()[0].count, 1);
             assert_eq!(
@@ -123,14 +135,7 @@ async fn job_is_cancelled_exactly_if_it_could_still_run_and_then_needs_nobody(db
     let cancelled = dead.iter().find(|dead| dead.reason == "CANCELLED").unwrap();
     assert_eq!((cancelled.count, cancelled.needs_somebody()), (4, false));
     assert_eq!(whole(&db, "select count(*) from job_failure where error like '%cancel%'").await, 0);
-    assert_eq!(
-        whole(
-            &db,
-            "select count(*) from outbox_event join job using (job_id) where dismissed_at is not null and job_key <> 'DEAD'"
-        )
-        .await,
-        0
-    );
+    assert_eq!(whole(&db, "select count(*) from outbox").await, 0);
 }
 
 #[testkit::test(OwnSchema)]
@@ -139,7 +144,7 @@ async fn dead_job_that_is_cancelled_escapes_the_redrive_of_its_cause_and_a_stale
     for key in ["wanted", "withdrawn", "stale"] {
         put_in_state(&db, &remind(&db, key, Utc::now()).await, JobStatus::Dead).await;
     }
-    sqlx::query("update job set dead_reason = 'STALE' where job_key = 'stale'").execute(&db).await.unwrap();
+    sqlx::query("update job_death set dead_reason = 'STALE' where job_id = (select job_id from job where job_key = 'stale')").execute(&db).await.unwrap();
 
     assert_eq!(
         Reminder::cancel(&mut connection, "withdrawn").await.unwrap(),
@@ -153,7 +158,7 @@ async fn dead_job_that_is_cancelled_escapes_the_redrive_of_its_cause_and_a_stale
     tailcar::repair::operator::answer(&db, &all).await.unwrap();
 
     let ends = sqlx::query_scalar::<_, String>(
-        "select concat_ws(', ', status, dead_reason, last_error) from job order by job_key",
+        "select concat_ws(', ', status, dead_reason, last_error) from jobs order by job_key",
     );
     assert_eq!(
         ends.fetch_all(&db).await.unwrap(),
@@ -181,17 +186,14 @@ async fn job_keeps_its_tenant_however_often_it_is_cancelled_and_redriven(db: PgP
 
 #[testkit::test(OwnSchema)]
 async fn cancel_that_is_not_committed_neither_stalls_the_relay_nor_counts(db: PgPool) {
-    remind(&db, "kept", tomorrow()).await;
+    let id = remind(&db, "kept", tomorrow()).await;
     let mut tx = db.begin().await.unwrap();
 
     assert_eq!(
         Reminder::cancel(&mut tx, "kept").await.unwrap(),
         Cancellation::Cancelled { was: JobState::Scheduled }
     );
-    assert_eq!(
-        whole(&db, "select count(*) from (select from outbox_event for update skip locked) as free").await,
-        1
-    );
+    assert_relay_does_not_wait(&db, &id).await;
     tx.rollback().await.unwrap();
 
     assert_eq!(Reminder::state(&db, "kept").await.unwrap(), Some(JobState::Scheduled));

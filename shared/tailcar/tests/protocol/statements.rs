@@ -34,8 +34,8 @@ async fn statement_writes_the_rows_that_enqueue_writes(db: PgPool) {
         .tenant("acme")
         .run_at(SystemTime::UNIX_EPOCH + Duration::from_secs(4_000_000_000));
     let take_rows = async || {
-        let rows = "select (to_jsonb(job) - 'created_at' - 'requested_delay') || (to_jsonb(outbox_event) - 'sequence')
-                      from job, outbox_event";
+        let rows = "select (to_jsonb(job) - 'created_at' - 'requested_delay') || (to_jsonb(outbox) - 'created_at' - 'sequence')
+                      from job, outbox";
         let rows: serde_json::Value = sqlx::query_scalar(rows).fetch_one(&db).await.unwrap();
         sqlx::query("delete from job").execute(&db).await.unwrap();
         rows

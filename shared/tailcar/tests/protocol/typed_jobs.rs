@@ -60,7 +60,7 @@ async fn job_without_a_key_is_always_new(db: PgPool) {
     for _ in 0..2 {
         by_sql(&db, "'invoice'").await.unwrap();
     }
-    assert_eq!(whole(&db, "select count(*) from job join outbox_event using (job_id)").await, 4);
+    assert_eq!(whole(&db, "select count(*) from job join outbox using (job_id)").await, 4);
 }
 
 #[testkit::test(OwnSchema)]
@@ -94,7 +94,7 @@ async fn sql_stores_its_arguments_or_names_the_wrong_one(db: PgPool) {
     by_sql(&db, "'a', destination => 'b', max_attempts => 3, max_age => '90 minutes'").await.unwrap();
 
     let stored = sqlx::query_scalar::<_, String>(
-        "select (job_type, destination, max_attempts, max_age)::text from job",
+        "select (job_type, destination, max_attempts, max_age)::text from outbox",
     );
     assert_eq!(stored.fetch_all(&db).await.unwrap(), ["(a,b,3,01:30:00)"]);
 }

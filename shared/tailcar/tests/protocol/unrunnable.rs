@@ -2,20 +2,19 @@
 
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::monitor::Gauges;
-use testkit::jobs::{queued_job, redrive};
+use testkit::jobs::{queued_job, redrive, succeed_where};
 use testkit::number::whole;
 
-const COUNT: &str = "select unrunnable_count::bigint from job where finished_at is null";
+const COUNT: &str = "select unrunnable_count::bigint from outbox";
 /// Each job that is not finished, with the answer to a claim that knows its type.
-const CLAIMS: &str = "job join outbox_event using (job_id, redrive_generation), tailcar_claim(job.destination, body, '1 min') as claim
-                      where finished_at is null";
+const CLAIMS: &str = "outbox, tailcar_claim(destination, tailcar_message(1, outbox.job_type, outbox.job_id, redrive_generation), '1 min') as claim";
 
 async fn execute(db: &PgPool, statements: &str) {
     sqlx::raw_sql(AssertSqlSafe(statements)).execute(db).await.unwrap();
 }
 
 async fn make_due(db: &PgPool) {
-    execute(db, "update job set next_attempt_at = now(), lease_until = lease_until - interval '1 hour'")
+    execute(db, "update outbox set next_attempt_at = now(), lease_until = lease_until - interval '1 hour'")
         .await;
 }
 
@@ -31,11 +30,10 @@ async fn claim_without_handler(db: &PgPool) {
 
 /// Adds a job that has just succeeded, with the type of the others.
 async fn succeed_in(db: &PgPool, destination: &str) {
-    let done = format!(
-        "insert into job (job_id, job_type, destination, max_attempts, payload, status, attempt_count, finished_at)
-         select tailcar_random_id(), job_type, {destination}, 1, '{{}}', 'SUCCEEDED', 1, now() from job limit 1"
-    );
-    execute(db, &done).await;
+    let enqueue =
+        format!("select tailcar_enqueue_job(job_type, destination => {destination}) from job limit 1");
+    execute(db, &enqueue).await;
+    succeed_where(db, "status = 'PENDING'").await;
 }
 
 #[testkit::test(OwnSchema)]
@@ -73,7 +71,7 @@ async fn only_a_success_in_the_same_destination_restarts_the_count_and_only_for_
     claim_without_handler(&db).await;
     assert_eq!(whole(&db, COUNT).await, 2);
 
-    succeed_in(&db, "(select destination from job where finished_at is null)").await;
+    succeed_in(&db, "(select destination from outbox)").await;
     fail_all(&db, "unrunnable").await;
     assert_eq!(whole(&db, COUNT).await, 3);
 
@@ -89,7 +87,7 @@ async fn three_jobs_without_a_handler_for_five_minutes_are_failing_unless_their_
     for jobs in 1..=3 {
         queued_job(&db).await;
         claim_without_handler(&db).await;
-        execute(&db, "update job set (enqueued_at, unrunnable_since) = (now() - interval '6 min', now() - interval '5 min')").await;
+        execute(&db, "update outbox set (enqueued_at, unrunnable_since) = (now() - interval '6 min', now() - interval '5 min')").await;
         assert_eq!(is_failing().await, jobs == 3);
     }
 
@@ -104,7 +102,8 @@ async fn many_unrunnable_jobs_return_a_few_at_a_time(db: PgPool) {
 
     claim_without_handler(&db).await;
 
-    assert_eq!(whole(&db, "select count(*) from job where status = 'RETRY'").await, 1000);
-    let busiest_second = "select count(*) from outbox_event group by date_trunc('second', next_attempt_at) order by 1 desc limit 1";
+    assert_eq!(whole(&db, "select count(*) from outbox where status = 'RETRY'").await, 1000);
+    let busiest_second =
+        "select count(*) from outbox group by date_trunc('second', send_at) order by 1 desc limit 1";
     assert!(whole(&db, busiest_second).await <= 200);
 }

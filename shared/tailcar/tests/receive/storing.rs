@@ -62,19 +62,24 @@ async fn repeat_changes_no_job_and_waits_for_no_lock(db: PgPool) {
         "a batch takes one transaction"
     );
     for change in [
-        "update job set status = 'RETRY', attempt_count = 1 where status = 'PENDING'",
-        "update job set status = 'CLAIMED', claimed_by = gen_random_uuid(), lease_until = now()",
-        "update job set status = 'SUCCEEDED', claimed_by = null, lease_until = null, finished_at = now()",
-        "update job set status = 'DEAD', dead_reason = 'REFUSED'",
+        "update outbox set status = 'RETRY', attempt_count = 1",
+        "update outbox set status = 'CLAIMED', claimed_by = gen_random_uuid(), lease_until = now()",
+        "select tailcar_record_death(outbox, 'REFUSED', null) from outbox",
+        "select tailcar_revive(job_id, now(), now()) from job;
+         select tailcar_complete(array[job.job_id], array[claimed_by], '{1}')
+           from job, tailcar_claim_job(destination, job.job_id, 1, '1 min', true) as claim",
     ] {
         execute(&db, change).await;
-        let before = texts(&db, "select job::text from job order by job_id").await;
-        let open = db.begin_with("begin; update job set last_error = 'locked'").await.unwrap();
+        let before = texts(&db, "select job::text from tailcar_job_detail as job order by job_id").await;
+        let open = db.begin_with("begin; delete from job").await.unwrap();
 
         orders.store(&db, &[message("1", "second"), message("2", "\0")]).await.unwrap();
 
         open.rollback().await.unwrap();
-        assert_eq!(texts(&db, "select job::text from job order by job_id").await, before);
+        assert_eq!(
+            texts(&db, "select job::text from tailcar_job_detail as job order by job_id").await,
+            before
+        );
     }
     assert_eq!(
         texts(&db, "select payload ->> 'body' from job union select body from quarantined_message").await,
@@ -101,13 +106,13 @@ async fn unstorable_message_is_kept_whole_and_blocks_its_group_until_it_is_dismi
 
     queue("q.fifo").store(&db, &batch.map(|(id, body)| message(id, body))).await.unwrap();
 
-    let copies = "select group_name, body from quarantined_message join job on job_id = message_id where dead_reason = 'UNSTORABLE'";
+    let copies = "select group_name, body from quarantined_message join jobs on job_id = message_id where dead_reason = 'UNSTORABLE'";
     let copies = BTreeMap::<String, String>::from_iter(sqlx::query_as(copies).fetch_all(&db).await.unwrap());
     assert!(copies["a"] == too_long && copies["c"] == with_nul && copies.len() == 2);
     assert_eq!(admitted(&db).await, ["b1", "c1"]);
     assert_eq!(remove_quarantined(&db, Duration::ZERO, 9).await.unwrap(), 0);
 
-    execute(&db, "update job set dismissed_at = now() where status = 'DEAD' and group_name = 'a'").await;
+    execute(&db, "update job_death set dismissed_at = now() where turn_group = 'a'").await;
     assert_eq!(admitted(&db).await, ["a2", "b1", "c1"]);
     assert_eq!(remove_quarantined(&db, Duration::ZERO, 9).await.unwrap(), 1);
 
@@ -152,6 +157,6 @@ mod needs_session {
 
         queue("q.fifo").store(&consumer, &[message("1", "x"), message("2", "\0")]).await.unwrap();
 
-        assert_eq!(texts(&db, "select status from job order by 1").await, ["DEAD", "PENDING"]);
+        assert_eq!(texts(&db, "select status from jobs order by 1").await, ["DEAD", "PENDING"]);
     }
 }

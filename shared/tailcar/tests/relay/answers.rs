@@ -4,7 +4,7 @@ use sqlx::PgPool;
 use tailcar::relay::Ending;
 use tailcar::relay::sender::BatchEntry;
 use testkit::QueueFault;
-use testkit::outbox::fill;
+use testkit::outbox::{fill, fill_events};
 
 use crate::relay::fixtures::{NEWS, drain, let_time_pass, number, relay, url};
 
@@ -21,13 +21,13 @@ async fn lost_answer_repeats_messages_and_loses_none(db: PgPool) {
 
     assert_eq!(second.published, 10);
     assert_eq!(relay.sender().count(&url(NEWS)), 20);
-    assert_eq!(number(&db, "select max(attempt_count)::bigint from outbox_event").await, 0);
+    assert_eq!(number(&db, "select max(send_failures)::bigint from outbox").await, 0);
 }
 
 #[testkit::test(OwnSchema)]
 async fn each_entry_has_the_answer_with_its_own_id(db: PgPool) {
     for label in ["0", "1", "2", "3"] {
-        fill(&db, NEWS, label, 1, &format!("body {label}")).await.unwrap();
+        fill_events(&db, NEWS, 1, &format!("body {label}")).await.unwrap();
     }
     let relay = relay(&db);
     relay.sender().fail_next(&url(NEWS), [QueueFault::Refuse(2, "InternalError", false)]);
@@ -36,7 +36,7 @@ async fn each_entry_has_the_answer_with_its_own_id(db: PgPool) {
 
     assert_eq!((first.published, first.transient), (3, 1));
     let left: Vec<(String, i32)> =
-        sqlx::query_as("select body, attempt_count from outbox_event where status = 'NEW'")
+        sqlx::query_as("select body, attempt_count from integration_event where status = 'NEW'")
             .fetch_all(&db)
             .await
             .unwrap();
@@ -78,7 +78,7 @@ async fn blame_by_the_queue_kills_no_event_when_the_code_says_otherwise(db: PgPo
         (report.published, report.dead, report.transient, report.ending),
         (2, 0, 0, Ending::BackingOff)
     );
-    assert_eq!(number(&db, "select max(attempt_count)::bigint from outbox_event").await, 0);
+    assert_eq!(number(&db, "select max(send_failures)::bigint from outbox").await, 0);
 }
 
 #[testkit::test(OwnSchema)]

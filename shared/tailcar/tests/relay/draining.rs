@@ -38,9 +38,9 @@ async fn transactions_that_commit_in_the_other_order_are_both_delivered(db: PgPo
     let settings = Settings { linger: BUDGET, ..settings(&[NEWS]) };
     let relay = Relay::new(db.clone(), Queues::default(), settings);
     let mut first = db.begin().await.unwrap();
-    insert(&mut first, 'a').await;
+    insert(&mut first).await;
     let mut second = db.begin().await.unwrap();
-    insert(&mut second, 'b').await;
+    insert(&mut second).await;
 
     let commits = async {
         second.commit().await.unwrap();
@@ -54,15 +54,9 @@ async fn transactions_that_commit_in_the_other_order_are_both_delivered(db: PgPo
     }
 }
 
-/// Inserts a job with its event; both have the transaction's time.
-async fn insert(tx: &mut sqlx::PgConnection, digit: char) {
-    let id = digit.to_string().repeat(64);
-    let job = "insert into job (job_id, job_type, destination, max_attempts, payload) values ($1, 'news', 'news', 8, '{}')";
-    let event =
-        "insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body)
-                 values ('news:' || $1 || ':0', $1, 'news', 'news', 0, '{}')";
-    sqlx::query(job).bind(&id).execute(&mut *tx).await.unwrap();
-    sqlx::query(event).bind(&id).execute(&mut *tx).await.unwrap();
+/// Enqueues a job, which is due from the start of the transaction.
+async fn insert(tx: &mut sqlx::PgConnection) {
+    sqlx::query("select tailcar_enqueue_job('news')").execute(tx).await.unwrap();
 }
 
 /// Waits until `holds`, and fails the test if that takes too long.
@@ -78,7 +72,11 @@ async fn until(holds: impl Fn() -> bool) {
 #[testkit::test(OwnSchema)]
 async fn ordering_key_and_trace_travel_with_each_entry(db: PgPool) {
     fill(&db, NEWS, "a", 1, "{}").await.unwrap();
-    execute(&db, "update outbox_event set ordering_key = 'AAPL', trace_header = 'Root=1-5759e988-bd862e3fe1be46a994272793'").await;
+    execute(
+        &db,
+        "update outbox set ordering_key = 'AAPL', trace_header = 'Root=1-5759e988-bd862e3fe1be46a994272793'",
+    )
+    .await;
     let relay = relay(&db);
 
     drain(&relay).await;
@@ -94,11 +92,10 @@ async fn events_of_an_unknown_destination_are_dead_with_their_jobs_after_the_gra
     let relay = relay(&db);
     assert_eq!(relay.run(BUDGET).await.unwrap().unknown_destination, 0);
 
-    execute(&db, "update outbox_event set next_attempt_at = now() - interval '11 min'").await;
+    execute(&db, "update outbox set send_at = now() - interval '11 min'").await;
 
     assert_eq!(relay.run(BUDGET).await.unwrap().unknown_destination, 3);
-    let dead = "select count(*) from outbox_event as event join job using (job_id)
-                 where event.dead_reason = 'UNKNOWN_DESTINATION' and job.dead_reason = 'UNSENDABLE'";
+    let dead = "select count(*) from jobs where dead_reason = 'UNSENDABLE' and last_error like 'UNKNOWN_DESTINATION: %'";
     assert_eq!(number(&db, dead).await, 3);
 }
 

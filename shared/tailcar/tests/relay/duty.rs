@@ -121,7 +121,7 @@ async fn open_transaction_keeps_it_only_if_it_has_written_to_the_outbox(db: PgPo
         ("cancel", true),
         ("reschedule", true),
         ("create table own as select count(*) from job", false),
-        ("update job set last_error = null where false", false),
+        ("update outbox set last_error = null where false", false),
     ] {
         let mut tx = db.begin().await.unwrap();
         match write {

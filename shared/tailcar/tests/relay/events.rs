@@ -62,7 +62,7 @@ async fn largest_event_arrives_with_its_attributes_its_id_and_its_sequence(db: P
     relay.run(BUDGET).await.unwrap();
 
     let [entry] = &relay.sender().taken(&url("mail"))[..] else { panic!("not exactly one message") };
-    let sequence = number(&db, "select sequence from outbox_event").await.to_string();
+    let sequence = number(&db, "select sequence from integration_event").await.to_string();
     let expected = json!({"kind": "placed", "tailcar_event_id": id, "tailcar_sequence": sequence});
     assert_eq!(json!(entry.attributes), expected);
     assert_eq!((&entry.body, &entry.deduplication_id), (&event.body, &None));
@@ -109,7 +109,9 @@ async fn attributes_and_ordering_keys_count_towards_the_bytes_of_a_read(db: PgPo
                      from unnest(array['mail', 'bookings.fifo']) as queue, generate_series(1, 3)";
     execute(&db, publish).await;
     let bounds = Bounds { events: 10, bytes: 1_000, body_bytes: 1_000 };
-    for change in ["select", "update outbox_event set attributes = null, ordering_key = repeat('k', 1000)"] {
+    for change in
+        ["select", "update integration_event set attributes = null, ordering_key = repeat('k', 1000)"]
+    {
         execute(&db, change).await;
         assert_eq!(read_due(&db, "mail", Cursor::START, bounds).await.unwrap().events.len(), 1);
         assert_eq!(read_ordered(&db, ORDERED, "", bounds).await.unwrap().events.len(), 1);
@@ -120,7 +122,7 @@ async fn attributes_and_ordering_keys_count_towards_the_bytes_of_a_read(db: PgPo
 async fn slow_redrive_holds_back_no_new_event_of_its_keys(db: PgPool) {
     let ids = tell(&db, &["a1", "b1"]).await;
     let relay = relay(&db);
-    let bury = "select dead from tailcar_bury((select array_agg(event_id) from outbox_event), '{0, 0}', '{X, X}', '{e, e}', 'X')";
+    let bury = "select tailcar_bury((select array_agg(event_id) from integration_event), '{0, 0}', '{X, X}', '{e, e}')";
     execute(&db, bury).await;
     redrive(&db, &order(&ids), Some(0.01)).await.unwrap();
     tell(&db, &["a2", "b2"]).await;
@@ -138,7 +140,7 @@ async fn dead_event_holds_back_nothing_and_is_done_when_a_redrive_has_sent_it(db
 
     assert_eq!(drain(&relay).await.dead, 1);
     assert_eq!(bodies(&relay), ["a2"]);
-    let dead = "select count(*) from job where status = 'DEAD' and dead_reason = 'UNSENDABLE' and job_type = 'tailcar-event'";
+    let dead = "select count(*) from jobs where status = 'DEAD' and dead_reason = 'UNSENDABLE' and job_type = 'tailcar-event'";
     assert_eq!(number(&db, dead).await, 1);
 
     redrive(&db, &order(&ids[..1]), None).await.unwrap();
@@ -146,7 +148,7 @@ async fn dead_event_holds_back_nothing_and_is_done_when_a_redrive_has_sent_it(db
 
     assert_eq!(bodies(&relay), ["a2", "a1"]);
     assert_eq!(taken(&relay)[1].deduplication_id, Some(format!("{}:1", ids[0])));
-    assert_eq!(number(&db, "select count(*) from job where status = 'SUCCEEDED'").await, 1);
+    assert_eq!(number(&db, "select count(*) from jobs where status = 'SUCCEEDED'").await, 1);
 }
 
 #[testkit::test(OwnSchema)]
@@ -159,16 +161,16 @@ async fn retention_removes_old_events_that_were_sent_or_dismissed_and_no_others(
     tell(&db, &["d1"]).await;
     let clean = async || {
         let events = janitor::remove_published(&db, Duration::ZERO, 10).await.unwrap();
-        events + janitor::remove_jobs(&db, Duration::ZERO, 10).await.unwrap().events
+        events + janitor::remove_jobs(&db, Duration::ZERO, 10).await.unwrap()
     };
 
     assert_eq!(clean().await, 2);
-    execute(&db, "update job set finished_at = now() - interval '1 year'").await;
+    execute(&db, "update job_death set finished_at = now() - interval '1 year'").await;
     dismiss(&db, &order(&ids[..1])).await.unwrap();
-    assert_eq!(janitor::remove_jobs(&db, Duration::from_hours(24), 10).await.unwrap().jobs, 0);
+    assert_eq!(janitor::remove_jobs(&db, Duration::from_hours(24), 10).await.unwrap(), 0);
     assert_eq!(clean().await, 1);
 
-    execute(&db, "update outbox_event set created_at = now() - interval '1 year'").await;
+    execute(&db, "update integration_event set created_at = now() - interval '1 year'").await;
     assert_eq!(clean().await, 0);
-    assert_eq!(number(&db, "select count(*) from outbox_event where body = 'd1'").await, 1);
+    assert_eq!(number(&db, "select count(*) from integration_event where body = 'd1'").await, 1);
 }

@@ -54,7 +54,8 @@ pub async fn number(db: &PgPool, sql: &'static str) -> i64 {
 
 /// Ends all pauses of events and lanes.
 pub async fn let_time_pass(db: &PgPool) {
-    execute(db, "update outbox_event set next_attempt_at = now() where status = 'NEW'").await;
+    execute(db, "update outbox set send_at = now() where send_at is not null").await;
+    execute(db, "update integration_event set next_attempt_at = now() where status = 'NEW'").await;
     execute(db, "update lane set retry_at = now() where retry_at is not null").await;
 }
 

@@ -101,7 +101,7 @@ async fn relay_that_lost_its_lane_while_sending_leaves_the_lane_to_its_heir(db: 
 #[testkit::test(OwnSchema)]
 async fn event_that_became_new_again_while_it_was_sent_is_sent_again(db: PgPool) {
     fill(&db, NEWS, "a", 10, "{}").await.unwrap();
-    let relay = meddled(&db, "update outbox_event set send_round = send_round + 1 where send_round = 0");
+    let relay = meddled(&db, "update outbox set send_round = send_round + 1 where send_round = 0");
 
     let report = drain(&relay).await;
 

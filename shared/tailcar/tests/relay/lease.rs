@@ -7,7 +7,7 @@ use sqlx::PgPool;
 use tailcar::Backoff;
 use tailcar::relay::sender::{BatchEntry, SendError, SendReply, Sender};
 use tailcar::relay::{Ending, LaneReport, Relay, Settings};
-use testkit::outbox::{count, fill};
+use testkit::outbox::{count, fill, fill_events};
 use testkit::{Health, Queues};
 
 const NEWS: &str = "news";
@@ -73,9 +73,12 @@ async fn probe_that_only_gave_events_up_says_nothing_about_the_queue(db: PgPool)
     let relay = Relay::new(db.clone(), Queues::default(), settings());
     relay.sender().set_health(URL, Health::Throttled);
     drain(&relay).await;
-    fill(&db, NEWS, "bad", 10, "").await.unwrap();
-    execute(&db, "update outbox_event set next_attempt_at = now() - interval '1 minute' where body = ''")
-        .await;
+    fill_events(&db, NEWS, 10, "").await.unwrap();
+    execute(
+        &db,
+        "update integration_event set next_attempt_at = now() - interval '1 minute' where body = ''",
+    )
+    .await;
     execute(&db, "update lane set retry_at = now()").await;
 
     let report = drain(&relay).await;

@@ -12,6 +12,7 @@ mod lanes;
 mod lease;
 mod outbox;
 mod repairs;
+mod rivals;
 mod sizes;
 mod sqs;
 mod trouble;

@@ -4,8 +4,10 @@
 use futures::future::join_all;
 use serde_json::{Value, json};
 use sqlx::PgPool;
+use tailcar::job::Message;
 use tailcar::relay::Relay;
-use tailcar::repair::{operator, reconciler};
+use tailcar::repair::operator;
+use testkit::jobs::queued_job;
 use testkit::outbox::{count, fill};
 use testkit::{QueueFault, Queues};
 
@@ -20,7 +22,7 @@ async fn publish(db: &PgPool, key: &str, first: i32, last: i32) -> Vec<String> {
 
 /// Makes all unsent events DEAD, as a relay does that learns of their queue too late.
 async fn bury(db: &PgPool) {
-    execute(db, "update outbox_event set next_attempt_at = now() - interval '11 min'").await;
+    execute(db, "update integration_event set next_attempt_at = now() - interval '11 min'").await;
     let ignorant = Relay::new(db.clone(), Queues::default(), settings(&[NEWS]));
     while ignorant.run(BUDGET).await.unwrap().unknown_destination > 0 {}
 }
@@ -44,7 +46,7 @@ fn redriven(report: &Value) -> Vec<&str> {
 
 /// Lets the time pass that lies between two events at the rate 0.01.
 async fn tick(db: &PgPool) {
-    execute(db, "update outbox_event set next_attempt_at = next_attempt_at - interval '100 s'").await;
+    execute(db, "update integration_event set next_attempt_at = next_attempt_at - interval '100 s'").await;
 }
 
 #[track_caller]
@@ -114,7 +116,7 @@ async fn new_event_does_not_overtake_a_slow_redrive(db: PgPool) {
 async fn portions_go_by_sequence_whenever_their_events_died(db: PgPool) {
     publish(&db, "k", 1, 300).await;
     bury(&db).await;
-    execute(&db, "update job set finished_at = finished_at - ascii(job_id) * interval '1 s'").await;
+    execute(&db, "update job_death set finished_at = finished_at - ascii(job_id) * interval '1 s'").await;
     let relay = relay(&db);
 
     for sent in [100, 200, 300] {
@@ -198,10 +200,10 @@ async fn no_new_event_looks_old_after_a_restore(db: PgPool) {
     // A backup of ten seconds ago has neither these rows nor their numbers.
     execute(
         &db,
-        "select setval('outbox_event_sequence_seq', greatest(min(sequence) - 10000000, 1)) from outbox_event",
+        "select setval('tailcar_order_seq', greatest(min(sequence) - 10000000, 1)) from integration_event",
     )
     .await;
-    execute(&db, "delete from outbox_event").await;
+    execute(&db, "delete from integration_event").await;
     publish(&db, "k", 21, 25).await;
     drain(&relay).await;
 
@@ -213,7 +215,7 @@ async fn new_events_follow_the_unsent_ones_after_a_move_that_copies_no_sequences
     let keys = ["a", "b", "c", "d"];
     join_all(keys.map(|key| publish(&db, key, 1, 20))).await;
 
-    execute(&db, "alter table outbox_event alter sequence restart").await;
+    execute(&db, "alter table integration_event alter sequence restart").await;
     join_all(keys.map(|key| publish(&db, key, 21, 40))).await;
     let relay = relay(&db);
     drain(&relay).await;
@@ -221,25 +223,24 @@ async fn new_events_follow_the_unsent_ones_after_a_move_that_copies_no_sequences
     for key in keys {
         assert_received(&relay, key, 1..=40);
     }
-    assert_eq!(number(&db, "select count(distinct sequence) from outbox_event").await, 160);
+    assert_eq!(number(&db, "select count(distinct sequence) from integration_event").await, 160);
 }
 
 #[testkit::test(OwnSchema)]
 async fn sequence_does_not_follow_a_clock_that_was_set_back(db: PgPool) {
-    let in_an_hour =
-        "select setval('outbox_event_sequence_seq', ((extract(epoch from now()) + 3600) * 1e6)::bigint)";
+    let in_an_hour = "select setval('tailcar_order_seq', ((extract(epoch from now()) + 3600) * 1e6)::bigint)";
     let last = number(&db, in_an_hour).await;
 
     publish(&db, "k", 1, 1).await;
 
-    assert!(number(&db, "select sequence from outbox_event").await > last);
+    assert!(number(&db, "select sequence from integration_event").await > last);
 }
 
 #[testkit::test(OwnSchema)]
 async fn publisher_that_advanced_the_sequence_keeps_no_lock_for_others_to_wait_for(db: PgPool) {
     let mut open = db.begin().await.unwrap();
     sqlx::query("select tailcar_publish('mail', 'x')").execute(&mut *open).await.unwrap();
-    execute(&db, "select setval('outbox_event_sequence_seq', 1)").await;
+    execute(&db, "select setval('tailcar_order_seq', 1)").await;
 
     let impatient = testkit::pools::crowd(&db, 1).await;
     assert_eq!(publish(&impatient, "k", 1, 1).await.len(), 1);
@@ -267,31 +268,28 @@ async fn event_that_is_always_refused_frees_its_key_and_can_be_dismissed(db: PgP
 
 #[testkit::test(OwnSchema)]
 async fn job_whose_message_is_always_refused_is_dead_only_once_its_queue_accepts_others(db: PgPool) {
-    fill(&db, NEWS, "bad", 1, "bad").await.unwrap();
+    let bad = Message::new(NEWS, queued_job(&db).await, 0).to_body();
     let relay = fixtures::relay(&db);
-    relay.sender().poison(&url(NEWS), "bad");
+    relay.sender().poison(&url(NEWS), &bad);
     for _ in 0..30 {
         let_time_pass(&db).await;
         assert_eq!(fixtures::drain(&relay).await.dead, 0);
     }
 
-    fill(&db, NEWS, "good", 1, "good").await.unwrap();
+    fill(&db, NEWS, "good", 1, "{}").await.unwrap();
     assert_eq!(fixtures::drain(&relay).await.published, 1);
     let_time_pass(&db).await;
 
-    assert_eq!(fixtures::drain(&relay).await.dead_jobs, 1);
+    assert_eq!(fixtures::drain(&relay).await.dead, 1);
 }
 
 #[testkit::test(OwnSchema)]
 async fn redriven_event_whose_content_was_deleted_is_dead_again_and_sends_nothing(db: PgPool) {
     let ids = publish(&db, "k", 1, 1).await;
     bury(&db).await;
-    execute(&db, "delete from outbox_event").await;
+    execute(&db, "delete from integration_event").await;
     act(&db, "redrive", json!({ "job_ids": ids })).await;
-    execute(&db, "update job set next_attempt_at = now() - interval '1 h'").await;
 
-    reconciler::requeue(&db, &reconciler::Pace::default(), &reconciler::Position::default()).await.unwrap();
-    let report = drain(&relay(&db)).await;
-
-    assert_eq!((report.dead_jobs, report.batches), (1, 0));
+    assert_eq!(drain(&relay(&db)).await.batches, 0);
+    assert_eq!(number(&db, "select count(*) from jobs where dead_reason = 'UNSENDABLE'").await, 1);
 }

@@ -6,7 +6,7 @@ use sqlx::PgPool;
 use tailcar::Backoff;
 use tailcar::relay::sender::{BatchEntry, SendError, SendReply, Sender};
 use tailcar::relay::{Ending, Relay, RelayReport, Settings};
-use testkit::outbox::{count, fill};
+use testkit::outbox::{count, fill, fill_events};
 use testkit::{Health, QueueFault, Queues};
 use tokio::sync::watch;
 
@@ -38,11 +38,11 @@ async fn missing_throttled_and_black_holed_queues_leave_the_healthy_one_unaffect
         assert!(report.last_error.as_ref().unwrap().contains(reason), "{report:?}");
     }
     assert_eq!(
-        number(&db, "select max(attempt_count)::bigint from outbox_event").await,
+        number(&db, "select max(send_failures)::bigint from outbox").await,
         0,
         "no event counts an attempt"
     );
-    assert_eq!(number(&db, "select count(*) from outbox_event where status = 'NEW'").await, 3_000);
+    assert_eq!(number(&db, "select count(*) from outbox where sent_at is null").await, 3_000);
 }
 
 /// Two queues. The call to one hangs from before the first message of [`NEWS`] until its last, and then fails.
@@ -118,7 +118,7 @@ async fn lane_in_trouble_sends_one_probe_and_flows_at_once_when_it_is_well(db: P
     let recovered = drain(&relay).await;
     assert_eq!((recovered.published, recovered.batches), (200, 21), "the probe sends one event");
     assert_eq!(number(&db, "select failure_count::bigint from lane").await, 0);
-    assert_eq!(number(&db, "select max(attempt_count)::bigint from outbox_event").await, 0);
+    assert_eq!(number(&db, "select max(send_failures)::bigint from outbox").await, 0);
 }
 
 #[testkit::test(OwnSchema)]
@@ -140,8 +140,8 @@ async fn lane_in_trouble_is_tried_again_while_lingering_until_everything_flowed(
 /// The queue refuses any call that contains the oldest events, without a clear reason.
 #[testkit::test(OwnSchema)]
 async fn events_that_fail_every_call_they_are_in_do_not_block_their_lane(db: PgPool) {
-    fill(&db, NEWS, "bad", 12, "bad").await.unwrap();
-    fill(&db, NEWS, "good", 100, "good").await.unwrap();
+    fill_events(&db, NEWS, 12, "bad").await.unwrap();
+    fill_events(&db, NEWS, 100, "good").await.unwrap();
     let relay = relay(&db);
     relay.sender().poison(&url(NEWS), "bad");
 
@@ -151,7 +151,7 @@ async fn events_that_fail_every_call_they_are_in_do_not_block_their_lane(db: PgP
         let_time_pass(&db).await;
     }
     let later = drain(&relay).await;
-    fill(&db, NEWS, "new", 50, "good").await.unwrap();
+    fill_events(&db, NEWS, 50, "good").await.unwrap();
     let_time_pass(&db).await;
     let latest = drain(&relay).await;
 

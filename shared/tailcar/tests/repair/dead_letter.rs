@@ -10,7 +10,7 @@ use tailcar::repair::reconciler::{Pace, Position, requeue};
 use tailcar::{Identity, JobId};
 use testkit::transition::Transition;
 
-use crate::repair::fixtures::{DESTINATION, events, job, job_in, order, pass, put, read};
+use crate::repair::fixtures::{DESTINATION, job, job_in, message, order, pass, put, read};
 
 async fn verdict(db: &PgPool, job_id: &JobId, generation: i32) -> Decision {
     let asked = [JobRef { job_id: job_id.clone(), redrive_generation: generation }];
@@ -19,9 +19,12 @@ async fn verdict(db: &PgPool, job_id: &JobId, generation: i32) -> Decision {
 
 async fn set(db: &PgPool, job_id: &JobId, assignment: &'static str) {
     let statement = match assignment {
-        "redriven once" => "update job set redrive_generation = 1 where job_id = $1",
-        "without event" => "delete from outbox_event where job_id = $1",
-        "not sent yet" => "update outbox_event set status = 'NEW', published_at = null where job_id = $1",
+        "redriven once" => {
+            "with waiting as (update outbox set redrive_generation = 1 where job_id = $1),
+                  succeeded as (update job_success set redrive_generation = 1 where job_id = $1)
+             update job_death set redrive_generation = 1 where job_id = $1"
+        }
+        "not sent yet" => "update outbox set send_at = now(), sent_at = null where job_id = $1",
         other => panic!("{other}"),
     };
     sqlx::query(statement).bind(job_id.as_str()).execute(db).await.unwrap();
@@ -35,12 +38,11 @@ async fn job_in_every_state_is_left_as_it_is_and_gets_a_new_message_unless_it_is
 
         let verdict = verdict(&db, &job_id, 0).await;
 
-        let event = &events(&db, &job_id).await[0];
         let expected = match Transition::Requeue.apply(from) {
-            Ok(_) => (Decision::Returned, "NEW", 1),
-            Err(_) => (Decision::Finished, "PUBLISHED", 0),
+            Ok(_) => (Decision::Returned, Some(("NEW", 1))),
+            Err(_) => (Decision::Finished, None),
         };
-        assert_eq!((verdict, event.status.as_str(), event.send_round), expected, "{from}");
+        assert_eq!((verdict, message(&db, &job_id).await), expected, "{from}");
         assert_eq!(read(&db, &job_id).await, before, "{from}");
     }
 }
@@ -56,7 +58,7 @@ async fn each_return_doubles_the_wait_for_the_next_message_and_none_kills_the_jo
 
     for _ in 0..9 {
         assert_eq!(verdict(&db, &job_id, 0).await, Decision::Returned);
-        let wait = "select round(extract(epoch from next_attempt_at - now()) / 60)::bigint from outbox_event";
+        let wait = "select round(extract(epoch from send_at - now()) / 60)::bigint from outbox";
         minutes.push(sqlx::query_scalar::<_, i64>(wait).fetch_one(&db).await.unwrap());
     }
 
@@ -68,16 +70,14 @@ async fn each_return_doubles_the_wait_for_the_next_message_and_none_kills_the_jo
 #[testkit::test(OwnSchema)]
 async fn job_that_only_waits_gets_its_next_message_when_it_is_due(db: PgPool) {
     let job_id = job_in(&db, "waiting", JobStatus::Retry).await;
-    let due = "update job set next_attempt_at = now() + interval '1 minute'";
+    let due = "update outbox set next_attempt_at = now() + interval '1 minute'";
     sqlx::query(due).execute(&db).await.unwrap();
 
     for _ in 0..9 {
         assert_eq!(verdict(&db, &job_id, 0).await, Decision::Returned);
-        let sent = "update outbox_event set status = 'PUBLISHED', published_at = now()";
-        sqlx::query(sent).execute(&db).await.unwrap();
-        let same =
-            "select job.next_attempt_at = e.next_attempt_at from job join outbox_event e using (job_id)";
+        let same = "select next_attempt_at = send_at from outbox";
         assert!(sqlx::query_scalar::<_, bool>(same).fetch_one(&db).await.unwrap());
+        sqlx::query("update outbox set send_at = null, sent_at = now()").execute(&db).await.unwrap();
     }
 }
 
@@ -106,15 +106,12 @@ async fn job_under_a_live_lease_is_left_alone_until_the_lease_ends(db: PgPool) {
     assert!(wait > Duration::from_mins(1) && wait <= Duration::from_secs(90), "{wait:?}");
 
     assert_eq!(read(&db, &job_id).await, before);
-    assert_eq!(events(&db, &job_id).await[0].send_round, 0);
+    assert_eq!(message(&db, &job_id).await.unwrap().1, 0);
 }
 
 #[testkit::test(OwnSchema)]
-async fn job_or_event_locked_by_somebody_is_looked_at_again_later(db: PgPool) {
-    for locking in [
-        "select from job where job_id = $1 for update",
-        "select from outbox_event where job_id = $1 for update",
-    ] {
+async fn job_locked_by_somebody_is_looked_at_again_later(db: PgPool) {
+    for locking in ["select tailcar_cancel_job($1)", "select from outbox where job_id = $1 for update"] {
         let job_id = job(&db, locking).await;
         let mut holder = db.begin().await.unwrap();
         sqlx::query(locking).bind(job_id.as_str()).execute(&mut *holder).await.unwrap();
@@ -135,25 +132,20 @@ async fn event_not_marked_yet_is_due_again_so_that_a_frozen_relay_can_not_swallo
 
     assert_eq!(verdict(&db, &job_id, 0).await, Decision::Returned);
 
-    assert_eq!(events(&db, &job_id).await[0].send_round, 1);
+    assert_eq!(message(&db, &job_id).await.unwrap().1, 1);
 }
 
 #[testkit::test(OwnSchema)]
 async fn message_nobody_can_decide_says_why_and_moves_nothing(db: PgPool) {
     let unknown = Identity::new("news").text("item_id", "never enqueued").job_id();
     let known = job(&db, "known").await;
-    let silent = job(&db, "silent").await;
-    set(&db, &silent, "without event").await;
 
     let elsewhere = [JobRef { job_id: known.clone(), redrive_generation: 0 }];
     let elsewhere = decide(&db, "price", &elsewhere, SPACING).await.unwrap()[0];
 
     assert_eq!(verdict(&db, &unknown, 0).await, Decision::Unmatched(Mismatch::UnknownJob));
     assert_eq!(elsewhere, Decision::Unmatched(Mismatch::WrongDestination));
-    assert_eq!(verdict(&db, &silent, 0).await, Decision::Unmatched(Mismatch::NoEvent));
-    for job_id in [known, silent] {
-        assert_eq!(read(&db, &job_id).await.status, "PENDING");
-    }
+    assert_eq!(read(&db, &known).await.status, "PENDING");
 }
 
 #[testkit::test(OwnSchema)]
@@ -167,7 +159,7 @@ async fn verdicts_of_a_mixed_batch_come_in_the_order_asked(db: PgPool) {
 
     let future = Decision::Unmatched(Mismatch::FutureGeneration);
     assert_eq!(verdicts, [Decision::Returned, Decision::Finished, future, Decision::Returned]);
-    assert_eq!(events(&db, &waiting).await[0].send_round, 1, "two copies of a message count as one return");
+    assert_eq!(message(&db, &waiting).await.unwrap().1, 1, "two copies of a message count as one return");
     assert!(decide(&db, DESTINATION, &[], SPACING).await.unwrap().is_empty());
 }
 
@@ -207,19 +199,18 @@ async fn late_mark_of_a_relay_never_hides_the_return(db: PgPool) {
     for nth in 0..60 {
         let job_id = job(&db, &nth.to_string()).await;
         set(&db, &job_id, "not sent yet").await;
-        let mark = "update outbox_event set status = 'PUBLISHED', published_at = now()
-                     where job_id = $1 and send_round = 0 and published_at is null";
+        let mark = "update outbox set send_at = null, sent_at = now()
+                     where job_id = $1 and send_round = 0 and sent_at is null";
 
         let (found, ()) = tokio::join!(verdict(&db, &job_id, 0), async {
             sqlx::query(mark).bind(job_id.as_str()).execute(&db).await.unwrap();
         });
 
-        let event = events(&db, &job_id).await.remove(0);
         let whole = match found {
             Decision::Returned => ("NEW", 1),
             Decision::Held { wait: None } => ("PUBLISHED", 0),
             other => panic!("{other:?}"),
         };
-        assert_eq!((event.status.as_str(), event.send_round), whole);
+        assert_eq!(message(&db, &job_id).await, Some(whole));
     }
 }

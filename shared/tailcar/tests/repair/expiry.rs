@@ -5,12 +5,13 @@ use std::time::Duration;
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
 use tailcar::job::JobStatus;
+use testkit::number::whole;
 use testkit::outbox::fill;
 
-use super::fixtures::{DESTINATION, events, job, job_in, pass, put, read, tie_to_window};
+use super::fixtures::{DESTINATION, job, job_in, pass, put, read, tie_to_window};
 
 async fn outlive_max_age(db: &PgPool) {
-    sqlx::query("update job set max_age = '1 min'").execute(db).await.unwrap();
+    sqlx::query("update outbox set max_age = '1 min'").execute(db).await.unwrap();
     pass(db, Duration::from_mins(2)).await;
 }
 
@@ -59,19 +60,18 @@ async fn only_a_job_that_waits_expires_and_a_superseded_one_ends_stale(db: PgPoo
 
 #[testkit::test(OwnSchema)]
 async fn many_jobs_of_one_time_expire_in_batches_past_a_locked_one_and_leave_nothing_to_send(db: PgPool) {
-    let locked = job_in(&db, "locked", JobStatus::Retry).await;
+    job_in(&db, "locked", JobStatus::Retry).await;
     fill(&db, DESTINATION, "campaign", 1_100, "{}").await.unwrap();
-    sqlx::query("update job set enqueued_at = now()").execute(&db).await.unwrap();
+    sqlx::query("update outbox set enqueued_at = now()").execute(&db).await.unwrap();
     outlive_max_age(&db).await;
     let mut writer = db.begin().await.unwrap();
-    sqlx::query("select from job where status = 'RETRY' for update").execute(&mut *writer).await.unwrap();
+    sqlx::query("select from outbox where status = 'RETRY' for update").execute(&mut *writer).await.unwrap();
 
     assert_eq!(expire(&db).await, [1_000, 100]);
     writer.rollback().await.unwrap();
     assert_eq!(expire(&db).await, [1]);
 
-    let left: i64 = sqlx::query_scalar("select count(*) from outbox_event").fetch_one(&db).await.unwrap();
-    assert_eq!((left, events(&db, &locked).await[0].status.as_str()), (1, "PUBLISHED"));
+    assert_eq!(whole(&db, "select count(*) from outbox").await, 0);
 }
 
 #[testkit::test(OwnSchema)]
@@ -84,14 +84,14 @@ async fn under_latest_only_the_newest_job_of_a_group_expires_whoever_notices_it(
         for statement in [
             "delete from job",
             "select tailcar_enqueue_in_group('page', 'news', key => n::text, max_age => '1 h') from generate_series(1, 3) as n",
-            "update job set enqueued_at = enqueued_at - interval '2 h', next_attempt_at = next_attempt_at",
+            "update outbox set enqueued_at = enqueued_at - interval '2 h', next_attempt_at = next_attempt_at",
             notice,
         ] {
             sqlx::query(statement).execute(&db).await.unwrap();
         }
 
         let reasons: Vec<String> =
-            sqlx::query_scalar("select dead_reason from job order by job_key").fetch_all(&db).await.unwrap();
+            sqlx::query_scalar("select dead_reason from jobs order by job_key").fetch_all(&db).await.unwrap();
         assert_eq!(reasons, ["STALE", "STALE", "EXPIRED"], "{notice}");
     }
 }

@@ -1,13 +1,14 @@
-//! Jobs in every state, each with the event of its generation as the relay leaves it.
+//! Jobs in every state, each with its message as the relay leaves it.
 
 #![allow(dead_code, reason = "the binaries `store` and `long` each use a part of this file")]
 
 use std::time::Duration;
 
 use sqlx::PgPool;
-use tailcar::job::{JobStatus, Message};
+use tailcar::job::JobStatus;
 use tailcar::repair::operator::order::{Order, Selection};
 use tailcar::{Identity, JobId};
+use testkit::jobs::succeed_where;
 
 /// The destination of every job here.
 pub const DESTINATION: &str = "news";
@@ -19,7 +20,11 @@ const MAX_ATTEMPTS: i32 = 3;
 pub async fn job(db: &PgPool, name: &str) -> JobId {
     let job_id = Identity::new("news").text("item_id", name).job_id();
     sqlx::query(
-        "insert into job (job_id, job_type, destination, max_attempts, payload) values ($1, 'news', $2, $3, '{}')",
+        "with asked as (
+             insert into job (job_id, job_type, destination, payload, ordering_key) values ($1, 'news', $2, '{}', 'AAPL')
+         )
+         insert into outbox (job_id, job_type, destination, max_attempts, ordering_key, sent_at)
+         values ($1, 'news', $2, $3, 'AAPL', now())",
     )
     .bind(job_id.as_str())
     .bind(DESTINATION)
@@ -27,39 +32,17 @@ pub async fn job(db: &PgPool, name: &str) -> JobId {
     .execute(db)
     .await
     .unwrap();
-    publish_new_event(db, &job_id, 0).await;
     job_id
 }
 
-/// The event of `generation`, sent just now.
-pub async fn publish_new_event(db: &PgPool, job_id: &JobId, generation: i32) {
-    let message = Message::new("news", job_id.clone(), generation);
-    sqlx::query(
-        "insert into outbox_event (event_id, job_id, event_type, destination, redrive_generation, body,
-                                   ordering_key, status, published_at)
-         values ($1, $2, 'news', $3, $4, $5, 'AAPL', 'PUBLISHED', now())",
-    )
-    .bind(&message.event_id)
-    .bind(job_id.as_str())
-    .bind(DESTINATION)
-    .bind(generation)
-    .bind(message.to_body())
-    .execute(db)
-    .await
-    .unwrap();
-}
-
-/// Moves the job to `status`. For CLAIMED, its lease ends `lease_seconds` from now.
+/// Moves an unfinished job to `status`. For CLAIMED, its lease ends `lease_seconds` from now.
 pub async fn put(db: &PgPool, job_id: &JobId, status: JobStatus, lease_seconds: f64) {
     sqlx::query(
-        "update job
-            set status        = $2,
+        "update outbox
+            set status        = case when $2 in ('PENDING', 'CLAIMED') then $2 else 'RETRY' end,
                 attempt_count = case when $2 = 'PENDING' then 0 else 1 end,
                 claimed_by    = case when $2 = 'CLAIMED' then gen_random_uuid() end,
-                lease_until   = case when $2 = 'CLAIMED' then now() + make_interval(secs => $3) end,
-                dead_reason   = case when $2 = 'DEAD' then 'ATTEMPTS_EXHAUSTED' end,
-                last_error    = case when $2 = 'DEAD' then 'the last error' end,
-                finished_at   = case when $2 in ('SUCCEEDED', 'DEAD') then now() end
+                lease_until   = case when $2 = 'CLAIMED' then now() + make_interval(secs => $3) end
           where job_id = $1",
     )
     .bind(job_id.as_str())
@@ -68,6 +51,12 @@ pub async fn put(db: &PgPool, job_id: &JobId, status: JobStatus, lease_seconds: 
     .execute(db)
     .await
     .unwrap();
+    if status == JobStatus::Succeeded {
+        succeed_where(db, &format!("job_id = '{job_id}'")).await;
+    } else if status == JobStatus::Dead {
+        let die = "select tailcar_record_death(outbox, 'ATTEMPTS_EXHAUSTED', 'the last error') from outbox where job_id = $1";
+        sqlx::query(die).bind(job_id.as_str()).execute(db).await.unwrap();
+    }
 }
 
 /// A job in `status`. For CLAIMED, its lease has ended.
@@ -88,6 +77,8 @@ pub async fn tie_to_window(db: &PgPool, job_id: &JobId, generation: i32) {
                                             bar_count, corrected_at)
              values ('us8', '2018-04-04T13:30:00Z', 2, '2018-04-04', repeat('0', 64), 0, now())
                  on conflict do nothing
+         ), state as (
+             update outbox set has_window = true where job_id = $1
          )
          update job
             set dataset = 'us8', window_start = '2018-04-04T13:30:00Z', window_generation = $2
@@ -104,15 +95,21 @@ pub async fn tie_to_window(db: &PgPool, job_id: &JobId, generation: i32) {
 pub async fn pass(db: &PgPool, time: Duration) {
     let seconds = time.as_secs_f64();
     for statement in [
-        "update job
+        "update outbox
             set next_attempt_at  = next_attempt_at - make_interval(secs => $1),
                 lease_until      = lease_until - make_interval(secs => $1),
                 last_requeued_at = last_requeued_at - make_interval(secs => $1),
                 enqueued_at      = enqueued_at - make_interval(secs => $1),
-                finished_at      = finished_at - make_interval(secs => $1)",
-        "update outbox_event
-            set published_at    = published_at - make_interval(secs => $1),
-                next_attempt_at = next_attempt_at - make_interval(secs => $1)",
+                send_at          = send_at - make_interval(secs => $1),
+                sent_at          = sent_at - make_interval(secs => $1)",
+        "update job_success
+            set enqueued_at = enqueued_at - make_interval(secs => $1),
+                finished_at = finished_at - make_interval(secs => $1),
+                sent_at     = sent_at - make_interval(secs => $1)",
+        "update job_death
+            set enqueued_at = enqueued_at - make_interval(secs => $1),
+                finished_at = finished_at - make_interval(secs => $1),
+                sent_at     = sent_at - make_interval(secs => $1)",
     ] {
         sqlx::query(statement).bind(seconds).execute(db).await.unwrap();
     }
@@ -120,13 +117,10 @@ pub async fn pass(db: &PgPool, time: Duration) {
 
 /// Marks everything that is NEW and due as sent, like the relay.
 pub async fn relay(db: &PgPool) {
-    sqlx::query(
-        "update outbox_event set status = 'PUBLISHED', published_at = now()
-          where status = 'NEW' and next_attempt_at <= now()",
-    )
-    .execute(db)
-    .await
-    .unwrap();
+    sqlx::query("update outbox set send_at = null, sent_at = now() where send_at <= now()")
+        .execute(db)
+        .await
+        .unwrap();
 }
 
 /// The columns of a job that repairs change.
@@ -140,18 +134,11 @@ pub struct Job {
     pub dismissed: bool,
 }
 
-/// The columns of an event that repairs change.
-#[derive(Clone, Debug, PartialEq, sqlx::FromRow)]
-pub struct Event {
-    pub status: String,
-    pub send_round: i32,
-}
-
 pub async fn read(db: &PgPool, job_id: &JobId) -> Job {
     sqlx::query_as(
         "select status, attempt_count, redrive_generation, dead_reason, requeue_count,
                 dismissed_at is not null as dismissed
-           from job where job_id = $1",
+           from tailcar_job_detail where job_id = $1",
     )
     .bind(job_id.as_str())
     .fetch_one(db)
@@ -159,15 +146,11 @@ pub async fn read(db: &PgPool, job_id: &JobId) -> Job {
     .unwrap()
 }
 
-/// Oldest generation first.
-pub async fn events(db: &PgPool, job_id: &JobId) -> Vec<Event> {
-    sqlx::query_as(
-        "select status, send_round from outbox_event where job_id = $1 order by redrive_generation",
-    )
-    .bind(job_id.as_str())
-    .fetch_all(db)
-    .await
-    .unwrap()
+/// The status and the round of the job's message. A finished job has none.
+pub async fn message(db: &PgPool, job_id: &JobId) -> Option<(&'static str, i32)> {
+    let message = sqlx::query_as("select sent_at is null, send_round from outbox where job_id = $1");
+    let (is_new, round) = message.bind(job_id.as_str()).fetch_optional(db).await.unwrap()?;
+    Some((if is_new { "NEW" } else { "PUBLISHED" }, round))
 }
 
 pub fn order(job_ids: &[&JobId]) -> Order {
@@ -184,11 +167,10 @@ pub async fn first_release(db: &PgPool) {
     testkit::pools::empty(db).await;
     testkit::releases::restore_schema(db, testkit::releases::FIRST).await;
     let enqueue = "create schema tailcar_outbox;
-                   create function tailcar_outbox.tailcar_write_jobs(json) returns table (job_id text, outcome text)
-                       language sql as 'select * from tailcar_insert_jobs($1)';
                    create function tailcar_outbox.tailcar_write_job(
-                           text, text, text, jsonb, integer, interval, text, timestamptz, text, text) returns text
-                       return (select outcome from tailcar_outbox.tailcar_write_jobs(json_build_array(json_build_object(
-                           'job_id', $1, 'job_type', $2, 'destination', $3, 'payload', $4, 'max_attempts', $5))))";
+                           text, text, text, jsonb, integer, interval, text, timestamptz, text, text, text, jsonb) returns text
+                       language sql as $$
+                           select outcome from tailcar_insert_jobs(json_build_array(json_build_object(
+                               'job_id', $1, 'job_type', $2, 'destination', $3, 'payload', $4, 'max_attempts', $5))) $$";
     sqlx::raw_sql(enqueue).execute(db).await.unwrap();
 }

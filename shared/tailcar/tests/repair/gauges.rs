@@ -3,26 +3,23 @@
 use sqlx::PgPool;
 use tailcar::job::JobStatus;
 use tailcar::monitor::gauges::{self, COUNT_MAX, Dead};
-use testkit::jobs::{put_in_state, queued_job};
+use testkit::jobs::{put_in_state, queued_job, succeed_where};
 use testkit::outbox::{buffers_in, fill, vacuum};
 
 /// For all statements together, whatever the history: one descent in each index and a few rows.
 const BUFFERS_MAX: i64 = 120;
 
+const TABLES: [&str; 5] = ["job", "outbox", "job_success", "job_death", "integration_event"];
+
 async fn execute(db: &PgPool, sql: &'static str) {
     sqlx::query(sql).execute(db).await.unwrap();
 }
 
-/// Many SUCCEEDED jobs with PUBLISHED events, as after a long time in production.
+/// Many SUCCEEDED jobs, as after a long time in production.
 async fn history(db: &PgPool) {
     fill(db, "news", "history", 30_000, "{}").await.unwrap();
-    execute(
-        db,
-        "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() where destination = 'news'",
-    )
-    .await;
-    execute(db, "update outbox_event set status = 'PUBLISHED', published_at = now()").await;
-    vacuum(db, &["job", "outbox_event"]).await;
+    succeed_where(db, "true").await;
+    vacuum(db, &TABLES).await;
 }
 
 #[testkit::test(OwnSchema)]
@@ -57,7 +54,7 @@ async fn every_state_is_counted_by_destination_and_reason(db: PgPool) {
     }
     let dismissed = queued_job(&db).await;
     put_in_state(&db, &dismissed, JobStatus::Dead).await;
-    sqlx::query("update job set dismissed_at = now() where job_id = $1")
+    sqlx::query("update job_death set dismissed_at = now() where job_id = $1")
         .bind(dismissed.as_str())
         .execute(&db)
         .await
@@ -76,7 +73,7 @@ async fn every_state_is_counted_by_destination_and_reason(db: PgPool) {
         count: 1,
     };
     assert_eq!(dead, [unreadable(false), unreadable(true)]);
-    assert_eq!((new[0].destination.as_str(), new[0].count), ("news", 6));
+    assert_eq!((new[0].destination.as_str(), new[0].count), ("news", 1));
     assert_eq!(gauges::estimated_succeeded(&db).await.unwrap(), 1, "counted before the first vacuum");
     assert!(gauges::dead_events(&db).await.unwrap().is_empty());
     assert_eq!(gauges::quarantined(&db).await.unwrap(), 0);
@@ -92,7 +89,7 @@ mod long {
         fill(&db, "price", "open", 10, "{}").await.unwrap();
         let mut db = db.acquire().await.unwrap();
 
-        let (estimate, buffers) = buffers_in(&mut db, &["job", "outbox_event"], async |db| {
+        let (estimate, buffers) = buffers_in(&mut db, &TABLES, async |db| {
             gauges::unfinished(&mut *db).await.unwrap();
             gauges::dead(&mut *db).await.unwrap();
             gauges::new_events(&mut *db).await.unwrap();
@@ -110,12 +107,12 @@ mod long {
     #[testkit::test(OwnSchema)]
     async fn backlog_costs_the_gauges_the_same_whatever_its_size(db: PgPool) {
         execute(&db, "alter table job set (autovacuum_enabled = off)").await;
-        execute(&db, "alter table outbox_event set (autovacuum_enabled = off)").await;
+        execute(&db, "alter table outbox set (autovacuum_enabled = off)").await;
         history(&db).await;
         let mut connection = db.acquire().await.unwrap();
         let mut buffers_after = async |label, jobs| {
             fill(&db, "price", label, jobs, "{}").await.unwrap();
-            let read = buffers_in(&mut connection, &["job", "outbox_event"], async |db| {
+            let read = buffers_in(&mut connection, &TABLES, async |db| {
                 gauges::unfinished(&mut *db).await.unwrap();
                 gauges::new_events(db).await.unwrap();
             });
@@ -136,7 +133,7 @@ mod long {
 
         let unfinished = gauges::unfinished(&db).await.unwrap();
         let new = gauges::new_events(&db).await.unwrap();
-        execute(&db, "update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now()").await;
+        execute(&db, "select tailcar_record_death(outbox, 'DLQ', null) from outbox").await;
         let dead = gauges::dead(&db).await.unwrap();
 
         let expected = [("news", max), ("price", 3)];
@@ -149,10 +146,11 @@ mod long {
 #[testkit::test(OwnSchema)]
 async fn stale_jobs_hide_no_dead_one(db: PgPool) {
     fill(&db, "news", "stale", COUNT_MAX + 10, "{}").await.unwrap();
-    execute(&db, "update job set status = 'DEAD', dead_reason = 'STALE', finished_at = now()").await;
+    execute(&db, "select tailcar_record_death(outbox, 'STALE', null) from outbox").await;
     let dead = queued_job(&db).await;
     put_in_state(&db, &dead, JobStatus::Dead).await;
-    execute(&db, "update job set finished_at = now() - interval '1 day' where dead_reason <> 'STALE'").await;
+    execute(&db, "update job_death set finished_at = now() - interval '1 day' where dead_reason <> 'STALE'")
+        .await;
 
     let found = gauges::dead(&db).await.unwrap();
 
@@ -164,7 +162,8 @@ async fn stale_jobs_hide_no_dead_one(db: PgPool) {
 async fn event_for_others_that_is_not_sent_shows_its_age(db: PgPool) {
     fill(&db, "news", "a", 1, "{}").await.unwrap();
     execute(&db, "select tailcar_publish('mail', 'x')").await;
-    execute(&db, "update outbox_event set created_at = now() - interval '1 hour'").await;
+    execute(&db, "update outbox set enqueued_at = now() - interval '1 hour', next_attempt_at = now() - interval '1 hour'").await;
+    execute(&db, "update integration_event set created_at = now() - interval '1 hour'").await;
 
     let waiting = gauges::new_events(&db).await.unwrap();
 

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use sqlx::PgPool;
+use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::JobId;
 use tailcar::job::JobStatus;
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::repair::janitor::{JanitorReport, Retention, run};
-use testkit::jobs::{put_in_state, queued_job};
+use testkit::jobs::{inconsistencies, put_in_state, queued_job};
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -15,24 +15,21 @@ async fn clean(db: &PgPool) -> JanitorReport {
     run(db, &Retention::default(), TimeLeft::lasting(DAY)).await.unwrap()
 }
 
-/// A job in `status` whose message was sent; both are `days` old.
+/// A job in `status` that is `days` old.
 async fn old_job(db: &PgPool, status: JobStatus, days: i32) -> JobId {
     let id = queued_job(db).await;
     put_in_state(db, &id, status).await;
-    sqlx::query("update outbox_event set status = 'PUBLISHED', published_at = now() where job_id = $1")
-        .bind(id.as_str())
-        .execute(db)
-        .await
-        .unwrap();
-    sqlx::query(
-        "update job set finished_at = finished_at - make_interval(days => $2), created_at = created_at - make_interval(days => $2)
-          where job_id = $1",
-    )
-    .bind(id.as_str())
-    .bind(days)
-    .execute(db)
-    .await
-    .unwrap();
+    let back = |column| format!("{column} = {column} - make_interval(days => $2)");
+    let (created, finished) = (back("created_at"), back("finished_at"));
+    for change in [
+        format!("job set {created}"),
+        format!("outbox set {created}"),
+        format!("job_success set {created}, {finished}"),
+        format!("job_death set {finished}"),
+    ] {
+        let update = sqlx::query(AssertSqlSafe(format!("update {change} where job_id = $1")));
+        update.bind(id.as_str()).bind(days).execute(db).await.unwrap();
+    }
     id
 }
 
@@ -54,13 +51,14 @@ async fn set(db: &PgPool, statement: &'static str, id: &JobId) {
 }
 
 #[testkit::test(OwnSchema)]
-async fn job_that_is_done_goes_with_its_events_when_no_message_can_be_left(db: PgPool) {
+async fn job_that_is_done_goes_with_all_its_rows_when_no_message_can_be_left(db: PgPool) {
     let old = old_job(&db, JobStatus::Succeeded, 36).await;
     let young = old_job(&db, JobStatus::Succeeded, 34).await;
 
     let status = clean(&db).await;
 
-    assert_eq!((status.events, status.jobs, status.limit_reached), (1, 1, false));
+    assert_eq!((status.jobs, status.limit_reached), (1, false));
+    assert_eq!(inconsistencies(&db).await, [""; 0]);
     assert_eq!((is_there(&db, &old).await, is_there(&db, &young).await), (false, true));
     assert_eq!(clean(&db).await, JanitorReport::default());
 }
@@ -77,20 +75,12 @@ async fn nothing_unfinished_and_no_dead_job_that_nobody_accepted_is_removed(db: 
 #[testkit::test(OwnSchema)]
 async fn stale_and_dismissed_jobs_are_removed(db: PgPool) {
     let stale = old_job(&db, JobStatus::Dead, 36).await;
-    set(&db, "update job set dead_reason = 'STALE' where job_id = $1", &stale).await;
+    set(&db, "update job_death set dead_reason = 'STALE' where job_id = $1", &stale).await;
     let dismissed = old_job(&db, JobStatus::Dead, 100).await;
-    set(&db, "update job set dismissed_at = now() - interval '36 days' where job_id = $1", &dismissed).await;
+    set(&db, "update job_death set dismissed_at = now() - interval '36 days' where job_id = $1", &dismissed)
+        .await;
 
     assert_eq!(clean(&db).await.jobs, 2);
-}
-
-#[testkit::test(OwnSchema)]
-async fn job_with_an_event_that_is_still_to_be_sent_stays(db: PgPool) {
-    let waiting = old_job(&db, JobStatus::Succeeded, 36).await;
-    set(&db, "update outbox_event set status = 'NEW', published_at = null where job_id = $1", &waiting).await;
-
-    assert_eq!(clean(&db).await, JanitorReport::default());
-    assert!(is_there(&db, &waiting).await);
 }
 
 #[testkit::test(OwnSchema)]
@@ -121,7 +111,7 @@ async fn run_removes_all_that_is_due_unless_its_time_is_up(db: PgPool) {
     let with_time = run(&db, &small, TimeLeft::lasting(DAY)).await.unwrap();
 
     assert_eq!((without_time.jobs, without_time.limit_reached), (2, true), "one batch, whatever the time");
-    assert_eq!((with_time.jobs, with_time.events, with_time.limit_reached), (3, 3, false));
+    assert_eq!((with_time.jobs, with_time.limit_reached), (3, false));
 }
 
 #[testkit::test(OwnSchema)]
@@ -145,7 +135,7 @@ async fn janitors_at_the_same_moment_remove_each_row_once(db: PgPool) {
         old_job(&db, JobStatus::Succeeded, 36).await;
     }
     let removed = futures::future::join_all((0..4).map(|_| clean(&db))).await;
-    let total: u64 = removed.iter().map(|status| status.events).sum();
+    let total: u64 = removed.iter().map(|status| status.jobs).sum();
     clean(&db).await;
     assert_eq!(total, 40);
     assert_eq!(count(&db, "select count(*) from job").await, 0);

@@ -55,7 +55,7 @@ async fn inspection_shows_the_job_its_window_its_events_and_who_touched_it(db: P
 
     assert_eq!(seen["job"]["status"], "PENDING");
     assert_eq!(seen["window"]["generation"], 2);
-    assert_eq!(seen["events"][1]["event_id"], format!("news:{job_id}:1"));
+    assert_eq!(seen["events"][0]["event_id"], format!("news:{job_id}:1"));
     assert_eq!(seen["actions"][0]["who"], "ada");
     let unknown = Identity::new("news").text("item_id", "unknown").job_id();
     assert_eq!(inspect::job(&db, &unknown).await.unwrap(), None);

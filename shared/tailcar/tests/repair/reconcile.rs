@@ -7,7 +7,7 @@ use tailcar::JobId;
 use tailcar::job::JobStatus;
 use tailcar::repair::reconciler::{Pace, Position, Requeued};
 
-use crate::repair::fixtures::{events, job, job_in, order, pass, put, read, relay};
+use crate::repair::fixtures::{job, job_in, message, order, pass, put, read, relay};
 
 const MINUTE: Duration = Duration::from_mins(1);
 
@@ -34,11 +34,10 @@ async fn job_in_every_state_is_requeued_exactly_if_it_is_not_terminal(db: PgPool
         let found = requeued(&db).await.contains(&job_id.to_string());
 
         assert_eq!(found, !status.is_terminal(), "{status}");
-        let (after, event) = (read(&db, &job_id).await, &events(&db, &job_id).await[0]);
+        let after = read(&db, &job_id).await;
         assert_eq!(after.requeue_count, i32::from(found), "{status}");
         assert_eq!((after.status, after.attempt_count), (before.status, before.attempt_count), "{status}");
-        let expected = if found { ("NEW", 1) } else { ("PUBLISHED", 0) };
-        assert_eq!((event.status.as_str(), event.send_round), expected, "{status}");
+        assert_eq!(message(&db, &job_id).await, found.then_some(("NEW", 1)), "{status}");
     }
 }
 
@@ -47,10 +46,10 @@ async fn job_in_every_state_is_requeued_exactly_if_it_is_not_terminal(db: PgPool
 async fn anything_that_happened_within_the_safe_delay_keeps_the_job_quiet(db: PgPool) {
     let job_id = job_in(&db, "quiet", JobStatus::Claimed).await;
     for recent in [
-        "update job set next_attempt_at = now() where job_id = $1",
-        "update job set last_requeued_at = now() where job_id = $1",
-        "update job set lease_until = now() where job_id = $1",
-        "update outbox_event set published_at = now() where job_id = $1",
+        "update outbox set next_attempt_at = now() where job_id = $1",
+        "update outbox set last_requeued_at = now() where job_id = $1",
+        "update outbox set lease_until = now() where job_id = $1",
+        "update outbox set sent_at = now() where job_id = $1",
     ] {
         pass(&db, 10 * MINUTE).await;
         execute(&db, recent, &job_id).await;
@@ -67,19 +66,19 @@ async fn job_waiting_for_a_late_attempt_or_a_live_lease_is_not_requeued(db: PgPo
     let late = job_in(&db, "late", JobStatus::Retry).await;
     let held = job(&db, "held").await;
     pass(&db, 10 * MINUTE).await;
-    execute(&db, "update job set next_attempt_at = now() + interval '1 hour' where job_id = $1", &late).await;
+    execute(&db, "update outbox set next_attempt_at = now() + interval '1 hour' where job_id = $1", &late)
+        .await;
     put(&db, &held, JobStatus::Claimed, 3600.0).await;
 
     assert!(requeued(&db).await.is_empty());
 }
 
 #[testkit::test(OwnSchema)]
-async fn event_the_relay_still_has_to_send_or_of_an_older_generation_is_not_requeued(db: PgPool) {
+async fn event_the_relay_still_has_to_send_is_not_requeued(db: PgPool) {
     let unsent = job(&db, "unsent").await;
     let redriven = job_in(&db, "redriven", JobStatus::Dead).await;
     tailcar::repair::operator::redrive::redrive(&db, &order(&[&redriven]), None).await.unwrap();
-    execute(&db, "update outbox_event set status = 'NEW', published_at = null where job_id = $1", &unsent)
-        .await;
+    execute(&db, "update outbox set send_at = now(), sent_at = null where job_id = $1", &unsent).await;
     pass(&db, 10 * MINUTE).await;
 
     assert!(requeued(&db).await.is_empty());
@@ -87,8 +86,7 @@ async fn event_the_relay_still_has_to_send_or_of_an_older_generation_is_not_requ
     relay(&db).await;
     pass(&db, 10 * MINUTE).await;
     assert_eq!(requeued(&db).await.len(), 2);
-    let statuses: Vec<_> = events(&db, &redriven).await.into_iter().map(|event| event.status).collect();
-    assert_eq!(statuses, ["PUBLISHED", "NEW"], "only the younger generation is requeued");
+    assert_eq!(message(&db, &redriven).await, Some(("NEW", 2)));
 }
 
 #[testkit::test(OwnSchema)]
@@ -102,7 +100,7 @@ async fn reconcilers_at_the_same_moment_wake_a_job_once(db: PgPool) {
 
     assert_eq!(a.len() + b.len() + c.len(), 40);
     let rounds: i64 =
-        sqlx::query_scalar("select sum(send_round)::bigint from outbox_event").fetch_one(&db).await.unwrap();
+        sqlx::query_scalar("select sum(send_round)::bigint from outbox").fetch_one(&db).await.unwrap();
     assert_eq!(rounds, 40);
 }
 
@@ -131,7 +129,7 @@ async fn consumers_down_for_a_day_get_few_messages_a_job(db: PgPool) {
         relay(&db).await;
     }
 
-    let most: i32 = sqlx::query_scalar("select max(requeue_count) from job").fetch_one(&db).await.unwrap();
+    let most: i32 = sqlx::query_scalar("select max(requeue_count) from outbox").fetch_one(&db).await.unwrap();
     assert!((7..=10).contains(&most), "{most} wake-ups");
 }
 
@@ -143,7 +141,7 @@ async fn pages_lead_past_every_unfinished_job_oldest_first_and_wake_each_lost_on
         job(&db, &format!("waits {name}")).await;
         pass(&db, 6 * MINUTE).await;
     }
-    sqlx::query("update job set last_requeued_at = now() where job_id <> all ($1)")
+    sqlx::query("update outbox set last_requeued_at = now() where job_id <> all ($1)")
         .bind(&lost)
         .execute(&db)
         .await
@@ -167,11 +165,10 @@ async fn pages_lead_past_every_unfinished_job_oldest_first_and_wake_each_lost_on
 async fn buffers_to_wake_ten(db: &PgPool) -> i64 {
     let mut db = db.acquire().await.unwrap();
     let pace = Pace { limit: 10, ..Pace::default() };
-    let (requeued, buffers) = testkit::outbox::buffers_in(&mut db, &["job", "outbox_event"], async |db| {
-        requeue(&mut *db, &pace).await
-    })
-    .await
-    .unwrap();
+    let (requeued, buffers) =
+        testkit::outbox::buffers_in(&mut db, &["job", "outbox"], async |db| requeue(&mut *db, &pace).await)
+            .await
+            .unwrap();
     assert_eq!(requeued.len(), 10);
     buffers
 }
@@ -201,12 +198,15 @@ mod long {
     #[testkit::test(OwnSchema)]
     async fn backlog_costs_a_page_what_the_page_holds(db: PgPool) {
         testkit::outbox::fill(&db, "news", "waits", 20_000, "{}").await.unwrap();
-        sqlx::query("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day'")
+        sqlx::query("update outbox set send_at = null, sent_at = now() - interval '1 day'")
             .execute(&db)
             .await
             .unwrap();
-        sqlx::query("update job set next_attempt_at = now() - interval '1 day'").execute(&db).await.unwrap();
-        testkit::outbox::vacuum(&db, &["job", "outbox_event"]).await;
+        sqlx::query("update outbox set next_attempt_at = now() - interval '1 day'")
+            .execute(&db)
+            .await
+            .unwrap();
+        testkit::outbox::vacuum(&db, &["job", "outbox"]).await;
 
         let buffers = buffers_to_wake_ten(&db).await;
 
@@ -218,10 +218,10 @@ mod long {
         let mut costs = Vec::new();
         for (name, more, lost) in [("few", 500, 50), ("many", 3_500, 400)] {
             testkit::outbox::fill(&db, "news", name, more, "{}").await.unwrap();
-            let campaign = "update job set enqueued_at = now() - interval '1 day', next_attempt_at = now(), last_requeued_at = null;
-                            update job set next_attempt_at = enqueued_at
+            let campaign = "update outbox set enqueued_at = now() - interval '1 day', next_attempt_at = now(), last_requeued_at = null;
+                            update outbox set next_attempt_at = enqueued_at
                              where job_id in (select job_id from job order by md5(job_id) limit (select count(*) / 10 from job));
-                            update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day'";
+                            update outbox set send_at = null, sent_at = now() - interval '1 day'";
             sqlx::raw_sql(campaign).execute(&db).await.unwrap();
             let whole_pass = async |db: &mut sqlx::PgConnection| {
                 let (pace, mut next, mut found) =
@@ -236,7 +236,7 @@ mod long {
             };
 
             let (found, buffers) =
-                testkit::outbox::buffers_in(&mut db.acquire().await.unwrap(), &["job"], whole_pass)
+                testkit::outbox::buffers_in(&mut db.acquire().await.unwrap(), &["job", "outbox"], whole_pass)
                     .await
                     .unwrap();
 
@@ -250,14 +250,13 @@ mod long {
     #[testkit::test(OwnSchema)]
     async fn backlog_that_the_statistics_do_not_know_costs_a_page_no_more(db: PgPool) {
         let run = async |statements: &'static str| sqlx::raw_sql(statements).execute(&db).await.unwrap();
-        run("alter table job set (autovacuum_enabled = off)").await;
+        run("alter table outbox set (autovacuum_enabled = off)").await;
         testkit::outbox::fill(&db, "price", "done", 5_000, "{}").await.unwrap();
-        run("update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now()").await;
-        testkit::outbox::vacuum(&db, &["job"]).await;
+        testkit::jobs::succeed_where(&db, "true").await;
+        testkit::outbox::vacuum(&db, &["job", "outbox"]).await;
         testkit::outbox::fill(&db, "news", "waits", 10_000, "{}").await.unwrap();
-        run("update outbox_event set status = 'PUBLISHED', published_at = now() - interval '1 day';
-             update job set next_attempt_at = now() - interval '1 day', enqueued_at = clock_timestamp() - interval '1 day'
-              where finished_at is null")
+        run("update outbox set send_at = null, sent_at = now() - interval '1 day';
+             update outbox set next_attempt_at = now() - interval '1 day', enqueued_at = clock_timestamp() - interval '1 day'")
         .await;
 
         let buffers = buffers_to_wake_ten(&db).await;

@@ -5,13 +5,14 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use sqlx::{PgPool, Postgres, Transaction};
 use tailcar::job::{JobStatus, Message};
+use tailcar::relay::outbox::{Bounds, Cursor, read_due};
 use tailcar::repair::operator::dismiss::dismiss;
 use tailcar::repair::operator::order::{Filter, Order, Selection};
 use tailcar::repair::operator::redrive::{Redriven, redrive};
 use tailcar::{Identity, JobId};
 use testkit::transition::Transition;
 
-use crate::repair::fixtures::{events, job, job_in, order, pass, read, tie_to_window};
+use crate::repair::fixtures::{job, job_in, message, order, pass, read, tie_to_window};
 
 fn by_filter(filter: Filter, limit: i64) -> Order {
     Order { selection: Selection::Filter { filter, limit }, ..order(&[]) }
@@ -38,10 +39,10 @@ async fn job_in_every_state_is_redriven_exactly_as_the_table_says(db: PgPool) {
             assert_eq!(outcome, redriven(&job_id, 1));
             assert_eq!((after.status.as_str(), after.redrive_generation), (to.as_str(), 1));
             assert_eq!((after.attempt_count, after.requeue_count, after.dead_reason), (0, 0, None));
-            assert_eq!(events(&db, &job_id).await.len(), 2);
+            assert_eq!(message(&db, &job_id).await, Some(("NEW", 1)));
         } else {
             assert_eq!((outcome, after), (Redriven::NotDead(from), before));
-            assert_eq!(events(&db, &job_id).await.len(), 1);
+            assert_eq!(message(&db, &job_id).await, (!from.is_terminal()).then_some(("PUBLISHED", 0)));
         }
     }
 }
@@ -53,7 +54,7 @@ async fn fresh_event_is_byte_for_byte_the_message_of_the_new_generation(db: PgPo
         let job_id = job_in(&db, &nth.to_string(), JobStatus::Dead).await;
         sqlx::query(
             "with renamed as (update job set job_type = $2, trace_header = 'Root=1' where job_id = $1)
-             update outbox_event set event_type = $2, event_id = $2 || ':' || job_id || ':0' where job_id = $1",
+             update job_death set job_type = $2 where job_id = $1",
         )
         .bind(job_id.as_str())
         .bind(job_type)
@@ -63,24 +64,13 @@ async fn fresh_event_is_byte_for_byte_the_message_of_the_new_generation(db: PgPo
 
         redrive(&db, &order(&[&job_id]), None).await.unwrap();
 
-        let expected = Message::new(job_type, job_id.clone(), 1);
-        let event: (String, String, String, i32, String, String) = sqlx::query_as(
-            "select event_id, body, event_type, send_round, trace_header, ordering_key
-               from outbox_event where job_id = $1 and redrive_generation = 1 and status = 'NEW'",
-        )
-        .bind(job_id.as_str())
-        .fetch_one(&db)
-        .await
-        .unwrap();
-        let whole = (
-            expected.event_id.clone(),
-            expected.to_body(),
-            job_type.into(),
-            0,
-            "Root=1".into(),
-            "AAPL".into(),
+        let bounds = Bounds { events: 10, bytes: 10_000, body_bytes: 1_000 };
+        let event = read_due(&db, "news", Cursor::START, bounds).await.unwrap().events.pop().unwrap();
+        assert_eq!(event.body, Some(Message::new(job_type, job_id, 1).to_body()));
+        assert_eq!(
+            (event.trace_header.as_deref(), event.ordering_key.as_deref()),
+            (Some("Root=1"), Some("AAPL"))
         );
-        assert_eq!(event, whole);
     }
 }
 
@@ -89,9 +79,9 @@ async fn second_death_is_redriven_like_the_first(db: PgPool) {
     let job_id = job_in(&db, "dies twice", JobStatus::Dead).await;
     for generation in 1..=2 {
         assert_eq!(outcomes(&db, &order(&[&job_id])).await, [redriven(&job_id, generation)]);
+        assert_eq!(message(&db, &job_id).await, Some(("NEW", generation)));
         crate::repair::fixtures::put(&db, &job_id, JobStatus::Dead, 0.0).await;
     }
-    assert_eq!(events(&db, &job_id).await.len(), 3);
 }
 
 #[testkit::test(OwnSchema)]
@@ -101,7 +91,7 @@ async fn stale_job_is_refused_and_marked(db: PgPool) {
     let withdrawn = job_in(&db, "stale without a window", JobStatus::Dead).await;
     tie_to_window(&db, &behind, 1).await;
     tie_to_window(&db, &current, 2).await;
-    sqlx::query("update job set dead_reason = 'STALE' where job_id = $1")
+    sqlx::query("update job_death set dead_reason = 'STALE' where job_id = $1")
         .bind(withdrawn.as_str())
         .execute(&db)
         .await
@@ -121,7 +111,7 @@ async fn stale_job_is_refused_and_marked(db: PgPool) {
         let refused = read(&db, &job_id).await;
         assert_eq!((refused.status.as_str(), refused.dead_reason.as_deref()), ("DEAD", Some("STALE")));
         assert_eq!(refused.redrive_generation, 0);
-        assert_eq!(events(&db, &job_id).await.len(), 1);
+        assert_eq!(message(&db, &job_id).await, None);
     }
 }
 
@@ -136,7 +126,7 @@ async fn dry_run_foretells_the_outcomes_and_writes_only_the_record(db: PgPool) {
     let foretold = redrive(&db, &dry, None).await.unwrap();
 
     assert_eq!((read(&db, &dead).await, read(&db, &stale).await), before);
-    assert_eq!(events(&db, &dead).await.len(), 1);
+    assert_eq!(message(&db, &dead).await, None);
     let done = redrive(&db, &order(&[&dead, &stale]), None).await.unwrap();
     assert_eq!(done.outcomes, foretold.outcomes);
     let recorded: Vec<bool> = sqlx::query_scalar("select dry_run from operator_action order by action_id")
@@ -146,12 +136,12 @@ async fn dry_run_foretells_the_outcomes_and_writes_only_the_record(db: PgPool) {
     assert_eq!(recorded, [true, false]);
 }
 
-/// An event of the job's new generation already exists, which no correct program could cause.
 #[testkit::test(OwnSchema)]
 async fn redrive_that_fails_for_one_job_moves_none(db: PgPool) {
     let (good, broken) =
         (job_in(&db, "good", JobStatus::Dead).await, job_in(&db, "broken", JobStatus::Dead).await);
-    crate::repair::fixtures::publish_new_event(&db, &broken, 1).await;
+    let refuse = format!("alter table outbox add check (job_id <> '{broken}')");
+    sqlx::query(sqlx::AssertSqlSafe(refuse)).execute(&db).await.unwrap();
 
     redrive(&db, &order(&[&good, &broken]), None).await.unwrap_err();
 
@@ -220,12 +210,7 @@ async fn rate_spreads_the_instants_the_relay_sends_at(db: PgPool) {
     redrive(&db, &order(&ids.iter().collect::<Vec<_>>()), Some(0.5)).await.unwrap();
 
     let waits: Vec<(i32, bool)> = sqlx::query_as(
-        "select extract(epoch from event.next_attempt_at - event.created_at)::integer,
-                job.enqueued_at = event.next_attempt_at
-           from outbox_event event
-           join job using (job_id, redrive_generation)
-          where redrive_generation = 1
-          order by event.next_attempt_at",
+        "select extract(epoch from send_at - next_attempt_at)::integer, enqueued_at = send_at from outbox order by send_at",
     )
     .fetch_all(&db)
     .await
@@ -266,7 +251,7 @@ async fn record_says_who_why_what_was_asked_and_what_came_of_it(db: PgPool) {
 async fn filter_gets_past_stale_jobs(db: PgPool) {
     for name in ["older", "oldest"] {
         let stale = job_in(&db, name, JobStatus::Dead).await;
-        let mark = "update job set dead_reason = 'STALE' where job_id = $1";
+        let mark = "update job_death set dead_reason = 'STALE' where job_id = $1";
         sqlx::query(mark).bind(stale.as_str()).execute(&db).await.unwrap();
     }
     pass(&db, Duration::from_hours(1)).await;
@@ -281,8 +266,9 @@ async fn job_that_dies_while_an_order_waits_for_it_is_redriven_or_dismissed(db: 
     for dismisses in [false, true] {
         let job_id = job_in(&db, &dismisses.to_string(), JobStatus::Pending).await;
         let mut holder = db.begin().await.unwrap();
-        let dies =
-            "update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now() where job_id = $1";
+        let dies = "select tailcar_record_death(outbox, 'DLQ', null)
+                      from outbox
+                     where job_id = (select job_id from job where job_id = $1 for update)";
         sqlx::query(dies).bind(job_id.as_str()).execute(&mut *holder).await.unwrap();
         let order = order(&[&job_id]);
 

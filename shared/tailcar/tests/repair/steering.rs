@@ -18,12 +18,11 @@ async fn ask(db: &PgPool, mut request: Value) -> Value {
 #[testkit::test(OwnSchema)]
 async fn running_a_destination_now_takes_what_waits_after_a_failure_and_no_scheduled_job(db: PgPool) {
     let scheduled = job(&db, "scheduled").await;
-    sqlx::query("update job set enqueued_at = 'tomorrow'::date + 1").execute(&db).await.unwrap();
+    sqlx::query("update outbox set enqueued_at = 'tomorrow'::date + 1").execute(&db).await.unwrap();
     let retrying = job_in(&db, "retrying", JobStatus::Retry).await;
-    sqlx::query("update job set next_attempt_at = 'tomorrow'::date + 1").execute(&db).await.unwrap();
+    sqlx::query("update outbox set next_attempt_at = 'tomorrow'::date + 1").execute(&db).await.unwrap();
     let returned = job(&db, "back from the dead-letter queue").await;
-    let postpone =
-        "update outbox_event set status = 'NEW', published_at = null, next_attempt_at = 'tomorrow'::date + 1";
+    let postpone = "update outbox set sent_at = null, send_at = 'tomorrow'::date + 1";
     sqlx::query(postpone).execute(&db).await.unwrap();
     job(&db, "on its way").await;
     let woken = async |filter| {
@@ -52,7 +51,7 @@ async fn cancel_takes_only_the_jobs_of_its_preview_and_names_those_that_finished
 
     assert_eq!(report["result"]["cancelled"], json!([waits]));
     assert_eq!(report["result"]["already_finished"], json!([{ "job_id": finishes, "state": "succeeded" }]));
-    assert_eq!(whole(&db, "select count(*) from job where finished_at is null").await, 2);
+    assert_eq!(whole(&db, "select count(*) from jobs where finished_at is null").await, 2);
 }
 
 #[testkit::test(OwnSchema)]
@@ -110,15 +109,16 @@ async fn preview_neither_waits_for_a_writer_nor_lets_a_redrive_undo_its_cancella
         let report = ask(&db, json!({ "action": "redrive", "preview": preview["action_id"] })).await;
         assert_eq!(report["result"]["changed"].as_array().unwrap().len(), jobs, "{report}");
     }
-    assert_eq!(whole(&db, "select count(*) from job where dead_reason = 'CANCELLED'").await, 3);
+    assert_eq!(whole(&db, "select count(*) from jobs where dead_reason = 'CANCELLED'").await, 3);
 }
 
 #[testkit::test(OwnSchema)]
 async fn filter_as_of_an_action_leaves_out_jobs_that_came_died_or_were_woken_since(db: PgPool) {
     let (dead, waiting) =
         (job_in(&db, "dead", JobStatus::Dead).await, job_in(&db, "waits", JobStatus::Retry).await);
-    let fail_again =
-        async || sqlx::query("update job set next_attempt_at = now() + '1 hour'").execute(&db).await.unwrap();
+    let fail_again = async || {
+        sqlx::query("update outbox set next_attempt_at = now() + '1 hour'").execute(&db).await.unwrap()
+    };
     fail_again().await;
     let start =
         ask(&db, json!({ "action": "redrive", "filter": {}, "dry_run": true })).await["action_id"].take();

@@ -10,7 +10,7 @@ use tailcar::workflow::{Starter, Workflows, conflict};
 use tailcar::{Failure, JobId, JobStatus, JobType, NewJob};
 use testkit::HandlerKit;
 
-use crate::repair::fixtures::{first_release, order, put};
+use crate::repair::fixtures::{first_release, order};
 
 const REVIEW: JobType = JobType::new("review");
 
@@ -63,8 +63,21 @@ impl Case {
 
     /// An attempt by a consumer of the first release, which named the workflow after the redrive generation.
     async fn attempt_as_first_release(&self, end: JobStatus) {
-        put(&self.kit.db, &self.job, JobStatus::Claimed, 60.0).await;
-        put(&self.kit.db, &self.job, end, 0.0).await;
+        self.execute(
+            "update job
+                set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(), lease_until = now() + interval '1 minute'
+              where job_id = $1",
+        )
+        .await;
+        self.execute(if end == JobStatus::Dead {
+            "update job
+                set status = 'DEAD', claimed_by = null, lease_until = null, dead_reason = 'ATTEMPTS_EXHAUSTED',
+                    last_error = 'the last error', finished_at = now()
+              where job_id = $1"
+        } else {
+            "update job set status = 'RETRY', claimed_by = null, lease_until = null where job_id = $1"
+        })
+        .await;
     }
 
     async fn redrive_as_first_release(&self) {

@@ -6,11 +6,11 @@ use sqlx::Connection as _;
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Answered, Claim, JobRef, claim_new_first, claim_suspect};
 use tailcar::attempt::finish;
-use tailcar::attempt::give_back::{self, ClaimEnd};
 use tailcar::attempt::report::{Kind, Report};
 use tailcar::job::window::{self, Correction, NewWindow, Opened, WindowState};
 use tailcar::worker::leases;
 use tailcar::{DeadReason, Enqueued, WindowRef, enqueue};
+use testkit::give_back::{self, ClaimEnd};
 use testkit::windows::{digest, empty, first_minute};
 
 use super::{CLAIM_LEASE, Held, PAUSE, RETRY_DELAY, Real};
@@ -149,10 +149,9 @@ impl Real {
     pub(super) async fn put_back(&self, number: usize) -> Outcome {
         let Some(claim) = self.claim(number) else { return Outcome::Nothing };
         let put_back =
-            "select outcome from tailcar_give_back($1, $2, $3, $4, 'skip', '0', 'why', 'PUT_BACK')";
+            "select outcome from tailcar_end_attempt($1, $2, 'not_started', 'why', '0', 'PUT_BACK', false)";
         let query =
             sqlx::query_scalar::<_, String>(put_back).bind(claim.job_id().as_str()).bind(claim.claimed_by());
-        let query = query.bind(claim.attempt_count()).bind(claim.redrive_generation());
         Outcome::Ended(match &*query.fetch_one(&self.db).await.unwrap() {
             "waiting" => Ended::Waiting,
             "lost" => Ended::Lost,

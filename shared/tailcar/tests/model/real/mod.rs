@@ -91,7 +91,7 @@ impl Real {
 
     /// Starts a case on empty tables.
     pub async fn start(db: &PgPool) -> Self {
-        for table in ["outbox_event", "job", "collection_window", "lane", "effect", "operator_action"] {
+        for table in ["job", "collection_window", "lane", "effect", "operator_action"] {
             let statement = format!("delete from {table}");
             sqlx::query(sqlx::AssertSqlSafe(statement)).execute(db).await.unwrap();
         }
@@ -148,35 +148,26 @@ impl Real {
             Operation::Expire => self.expire().await,
             Operation::BuryStrays => self.bury_strays().await,
             Operation::Purge => self.purge().await,
-            Operation::DeleteJob(slot) => self.delete("delete from job where job_id = $1", *slot).await,
-            Operation::DeleteEvents(slot) => {
-                self.delete("delete from outbox_event where job_id = $1", *slot).await
-            }
+            Operation::DeleteJob(slot) => self.delete(*slot).await,
             Operation::Pass(hours) => self.pass(*hours).await,
         }
     }
 
     /// Lets time pass: moves every timestamp in every row back.
     async fn pass(&self, count: i64) -> Outcome {
-        for statement in [
-            "update job
-                set next_attempt_at = next_attempt_at - make_interval(secs => $1),
-                    lease_until = lease_until - make_interval(secs => $1),
-                    last_requeued_at = last_requeued_at - make_interval(secs => $1),
-                    enqueued_at = enqueued_at - make_interval(secs => $1),
-                    requested_at = requested_at - make_interval(secs => $1),
-                    created_at = created_at - make_interval(secs => $1),
-                    finished_at = finished_at - make_interval(secs => $1),
-                    dismissed_at = dismissed_at - make_interval(secs => $1)",
-            "update outbox_event
-                set published_at = published_at - make_interval(secs => $1),
-                    next_attempt_at = next_attempt_at - make_interval(secs => $1)",
-            "update lane
-                set lease_until = lease_until - make_interval(secs => $1),
-                    retry_at = retry_at - make_interval(secs => $1),
-                    paused_until = paused_until - make_interval(secs => $1)",
+        for (table, columns) in [
+            ("job", "requested_at created_at"),
+            (
+                "outbox",
+                "created_at enqueued_at next_attempt_at lease_until last_requeued_at send_at sent_at hidden_until",
+            ),
+            ("job_success", "created_at enqueued_at finished_at sent_at"),
+            ("job_death", "enqueued_at finished_at dismissed_at sent_at"),
+            ("lane", "lease_until retry_at paused_at paused_until"),
         ] {
-            sqlx::query(statement).bind(hours(count).as_secs_f64()).execute(&self.db).await.unwrap();
+            let back: Vec<_> = columns.split(' ').map(|column| format!("{column} = {column} - $1")).collect();
+            let update = sqlx::AssertSqlSafe(format!("update {table} set {}", back.join(", ")));
+            sqlx::query(update).bind(hours(count)).execute(&self.db).await.unwrap();
         }
         Outcome::Nothing
     }

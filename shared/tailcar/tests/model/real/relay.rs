@@ -1,6 +1,6 @@
 //! The relays, each with its own memory.
 
-use tailcar::job::EventId;
+use serde_json::Value;
 use tailcar::relay::burial::{self, Unsendable};
 use tailcar::relay::lease::{self, LaneWrite, Taken};
 use tailcar::relay::outbox::{self, Bounds, Cursor, EventKey, Postponed};
@@ -84,8 +84,12 @@ impl Real {
             return Outcome::Nothing;
         }
         let batch = outbox::read_due(&self.db, DESTINATION, Cursor::START, BOUNDS).await.unwrap();
-        let mut keys: Vec<_> =
-            batch.events.into_iter().map(|event| (slotted(&event.key), event.key)).collect();
+        let keys = batch.events.into_iter().map(|event| {
+            let mut body: Value = serde_json::from_str(&event.body.unwrap()).unwrap();
+            let generation = serde_json::from_value(body["redrive_generation"].take()).unwrap();
+            (slotted(&event.key, generation), event.key)
+        });
+        let mut keys: Vec<_> = keys.collect();
         keys.sort();
         let (slots, keys) = keys.into_iter().unzip();
         self.relays[relay].read = keys;
@@ -97,7 +101,7 @@ impl Real {
             return Outcome::Nothing;
         }
         let key = self.relays[relay].read.remove(0);
-        Outcome::Burial(burial::bury(&self.db, &[unsendable(key)]).await.unwrap())
+        Outcome::Buried(burial::bury(&self.db, &[unsendable(key)]).await.unwrap())
     }
 
     async fn postpone(&mut self, relay: usize) -> Outcome {
@@ -113,7 +117,7 @@ impl Real {
         let configured = [DESTINATION, FAILURES].map(str::to_owned);
         let strays = burial::find_unroutable(&self.db, &configured, hours(STRAY_GRACE), 100).await.unwrap();
         let strays: Vec<_> = strays.into_iter().map(|stray| unsendable(stray.key)).collect();
-        Outcome::Burial(burial::bury(&self.db, &strays).await.unwrap())
+        Outcome::Buried(burial::bury(&self.db, &strays).await.unwrap())
     }
 }
 
@@ -122,12 +126,6 @@ fn unsendable(key: EventKey) -> Unsendable {
 }
 
 /// The key as the reference names it.
-pub(super) fn slotted(key: &EventKey) -> reference::EventKey {
-    let event_id: &EventId = &key.event_id;
-    let parts: Vec<_> = event_id.split(':').collect();
-    reference::EventKey {
-        slot: Slot::of(parts[1]),
-        generation: parts[2].parse().unwrap(),
-        send_round: key.send_round,
-    }
+pub(super) fn slotted(key: &EventKey, generation: i32) -> reference::EventKey {
+    reference::EventKey { slot: Slot::of(&key.event_id), generation, send_round: key.send_round }
 }

@@ -85,7 +85,7 @@ impl Real {
     /// Adds `hours` to the time at which each attempt ended.
     async fn move_attempts(&self, hours: i64) {
         for statement in [
-            "update job set finished_at = finished_at + $1 * interval '1 hour' where status = 'SUCCEEDED'",
+            "update job_success set finished_at = finished_at + $1 * interval '1 hour'",
             "update job_failure set failed_at = failed_at + $1 * interval '1 hour'",
         ] {
             sqlx::query(statement).bind(hours).execute(&self.db).await.unwrap();

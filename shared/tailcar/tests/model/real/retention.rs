@@ -11,8 +11,12 @@ impl Real {
         Outcome::Removed(janitor::remove_jobs(&self.db, hours(RETENTION), 500).await.unwrap())
     }
 
-    pub(super) async fn delete(&self, statement: &'static str, slot: Slot) -> Outcome {
-        sqlx::query(statement).bind(slot.job_id().as_str()).execute(&self.db).await.unwrap();
+    pub(super) async fn delete(&self, slot: Slot) -> Outcome {
+        sqlx::query("delete from job where job_id = $1")
+            .bind(slot.job_id().as_str())
+            .execute(&self.db)
+            .await
+            .unwrap();
         Outcome::Nothing
     }
 }

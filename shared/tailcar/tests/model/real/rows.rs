@@ -4,7 +4,7 @@ use sqlx::types::Uuid;
 use tailcar::job::JobStatus;
 
 use super::Real;
-use crate::model::rows::{EventRow, FailureRow, JobRow, LaneRow, Rows, failure_jobs};
+use crate::model::rows::{FailureRow, JobRow, LaneRow, MessageRow, Rows, failure_jobs};
 use crate::model::subject::Slot;
 
 #[derive(sqlx::FromRow)]
@@ -15,7 +15,7 @@ struct Job {
     attempt_count: i32,
     redrive_generation: i32,
     dead_reason: Option<String>,
-    due: i64,
+    due: Option<i64>,
     lease: Option<i64>,
     claimed_by: Option<Uuid>,
     requeue_count: i32,
@@ -27,22 +27,21 @@ struct Job {
 }
 
 #[derive(sqlx::FromRow)]
-struct Event {
+struct Message {
     job_id: String,
-    redrive_generation: i32,
-    status: String,
     send_round: i32,
-    return_count: Option<i32>,
-    attempt_count: i32,
-    due: i64,
-    published: Option<i64>,
-    dead_reason: Option<String>,
+    return_count: i32,
+    send_failures: i32,
+    due: Option<i64>,
+    sent: Option<i64>,
+    hidden: Option<i64>,
+    is_taken: bool,
 }
 
 impl Real {
     pub async fn rows(&self) -> Rows {
         let mut rows = self.jobs().await;
-        rows.extend(self.events().await);
+        rows.extend(self.messages().await);
         rows.extend(self.windows().await);
         rows.extend(self.effects().await);
         rows.extend([failure_jobs(self.failure_rows().await)]);
@@ -58,7 +57,7 @@ impl Real {
                     round(extract(epoch from lease_until - now()) / 3600)::bigint as lease,
                     round(extract(epoch from finished_at - now()) / 3600)::bigint as finished,
                     dismissed_at is not null as dismissed
-               from job
+               from tailcar_job_detail
               where death is null",
         )
         .fetch_all(&self.db)
@@ -87,27 +86,32 @@ impl Real {
         (format!("job {:?}", Slot::of(&job.job_id)), format!("{row:?}"))
     }
 
-    async fn events(&self) -> Rows {
-        let events: Vec<Event> = sqlx::query_as(
-            "select job_id, redrive_generation, status, send_round, return_count, attempt_count, dead_reason,
-                    round(extract(epoch from next_attempt_at - now()) / 3600)::bigint as due,
-                    round(extract(epoch from published_at - now()) / 3600)::bigint as published
-               from outbox_event
-              where event_type <> 'failures'",
+    async fn messages(&self) -> Rows {
+        let messages: Vec<Message> = sqlx::query_as(
+            "select job_id, send_round, return_count, send_failures, is_taken,
+                    round(extract(epoch from send_at - now()) / 3600)::bigint as due,
+                    round(extract(epoch from sent_at - now()) / 3600)::bigint as sent,
+                    round(extract(epoch from hidden_until - now()) / 3600)::bigint as hidden
+               from outbox
+              where not is_failure_job",
         )
         .fetch_all(&self.db)
         .await
         .unwrap();
-        events.into_iter().map(event).collect()
+        messages.iter().map(message).collect()
     }
 
-    /// A failure job that lacks its event is left out, and so shows as a difference.
+    pub async fn inconsistencies(&self) -> Vec<String> {
+        testkit::jobs::inconsistencies(&self.db).await
+    }
+
+    /// A failure job that has no message to send is left out, and so shows as a difference.
     async fn failure_rows(&self) -> Vec<FailureRow> {
         let rows: Vec<(String, i32, String, bool)> = sqlx::query_as(
-            "select death ->> 'job_id', (death -> 'redrive_generation')::integer, death ->> 'reason', tailcar_was_redriven(death)
+            "select death ->> 'job_id', (death -> 'redrive_generation')::integer, death ->> 'reason', tailcar_was_redriven(job_id)
                from job
-               join outbox_event using (job_id)
-              where death is not null",
+               join outbox using (job_id)
+              where death is not null and send_at is not null",
         )
         .fetch_all(&self.db)
         .await
@@ -167,17 +171,17 @@ impl Real {
     }
 }
 
-fn event(event: Event) -> (String, String) {
-    let known = ["NEW", "PUBLISHED", "DEAD"];
-    let row = EventRow {
-        status: known.into_iter().find(|status| *status == event.status).unwrap(),
-        send_round: event.send_round,
-        returns: event.return_count.unwrap_or(0),
-        attempts: event.attempt_count,
-        due: event.due,
-        published: event.published,
-        reason: event.dead_reason,
-    };
-    let name = format!("event {:?} of {}", Slot::of(&event.job_id), event.redrive_generation);
-    (name, format!("{row:?}"))
+fn message(message: &Message) -> (String, String) {
+    let Message {
+        send_round: round,
+        return_count: returns,
+        send_failures: failures,
+        due,
+        sent,
+        hidden,
+        is_taken,
+        ..
+    } = *message;
+    let row = MessageRow { round, returns, failures, due, sent, hidden, is_taken };
+    (format!("message {:?}", Slot::of(&message.job_id)), format!("{row:?}"))
 }

@@ -74,12 +74,8 @@ impl Real {
     /// The database chooses a wait of at most five minutes, which is too short for the model's clock.
     async fn fail_and_skip_wait(&self, claim: &SqlClaim, kind: &str) -> Outcome {
         let ended = self.fail(claim, kind, RETRY_DELAY, "").await;
-        for table in ["job", "outbox_event"] {
-            let skip = format!(
-                "update {table} set next_attempt_at = now() where next_attempt_at - now() between '0' and '5 min'"
-            );
-            sqlx::query(sqlx::AssertSqlSafe(skip)).execute(&self.db).await.unwrap();
-        }
+        let skip = "update outbox set next_attempt_at = now(), send_at = now() where next_attempt_at - now() between '0' and '5 min'";
+        sqlx::query(skip).execute(&self.db).await.unwrap();
         Outcome::Ended(ended)
     }
 

@@ -6,13 +6,22 @@ use tailcar::job::JobStatus;
 use tailcar::job::window::{Correction, Opened};
 use testkit::transition::Transition;
 
-use super::{Event, Held, Instant, Job, Message, Reference};
+use super::{Held, Instant, Job, Message, Outgoing, Reference};
 use crate::model::outcome::{Ended, Outcome};
 use crate::model::real::{CLAIM_LEASE, PAUSE, RETRY_DELAY};
 use crate::model::subject::{LAST_GENERATION, Slot};
 
 /// Every 20th claim in a row that something was in the way of counts.
 const BLOCKED_MAX: i32 = 20;
+
+impl Job {
+    /// Makes a job that was given back due at `due`. If a worker has taken it, its message waits until then too.
+    fn return_at(&mut self, due: Instant) {
+        self.due = due;
+        (self.message.due, self.message.failures, self.message.hidden) =
+            (self.message.due.map(|_| due), 0, None);
+    }
+}
 
 impl Reference {
     pub(super) fn enqueue(&mut self, slot: Slot) -> Outcome {
@@ -36,9 +45,10 @@ impl Reference {
             deferred: 0,
             finished: None,
             dismissed: None,
+            finisher: None,
+            message: Outgoing::new(self.now),
         };
         self.jobs.insert(slot, job);
-        self.events.insert((slot, 0), Event::new(self.now));
         Outcome::Enqueued(Enqueued::Created)
     }
 
@@ -69,19 +79,16 @@ impl Reference {
         Outcome::Opened(if is_new { Opened::Opened } else { Opened::Exists })
     }
 
-    /// Like the one statement it stands for, it finds all answers before it changes any job.
     pub(super) fn claim(&mut self, numbers: &[usize], alone: bool) -> Outcome {
         let asked = self.distinct_messages(numbers);
-        let answers: Vec<_> = (0..asked.len()).map(|position| self.answer(&asked, position, alone)).collect();
-        for (position, (message, answer)) in asked.iter().zip(&answers).enumerate() {
-            if !asked[..position].contains(message) {
-                self.obey(*message, *answer);
-            }
-        }
-        for (message, answer) in asked.iter().zip(&answers) {
+        let mut answers = Vec::new();
+        for message in asked {
+            let answer = self.answer(message, alone);
+            self.obey(message, answer);
             if answer.is_final() {
-                self.acknowledge(*message);
+                self.acknowledge(message);
             }
+            answers.push(answer);
         }
         Outcome::Answers(answers)
     }
@@ -100,8 +107,7 @@ impl Reference {
         }
     }
 
-    pub(super) fn answer(&self, asked: &[Message], position: usize, alone: bool) -> Answer {
-        let message = asked[position];
+    pub(super) fn answer(&self, message: Message, alone: bool) -> Answer {
         let Some(job) = self.jobs.get(&message.slot).filter(|_| message.slot != Slot::Stray) else {
             return Answer::Unmatched;
         };
@@ -124,17 +130,15 @@ impl Reference {
             {
                 Answer::Suspect
             }
-            _ if asked[..position].contains(&message) => Answer::Held,
             _ => Answer::Won,
         }
     }
 
     pub(super) fn obey(&mut self, message: Message, answer: Answer) {
-        let is_open = self.jobs.get(&message.slot).is_some_and(|job| !job.status.is_terminal());
         match answer {
-            Answer::Stale if is_open => self.kill(message.slot, "STALE"),
-            Answer::Expired if is_open => self.kill(message.slot, "EXPIRED"),
-            Answer::Exhausted if is_open => self.kill(message.slot, "ATTEMPTS_EXHAUSTED"),
+            Answer::Stale => self.kill(message.slot, "STALE"),
+            Answer::Expired => self.kill(message.slot, "EXPIRED"),
+            Answer::Exhausted => self.kill(message.slot, "ATTEMPTS_EXHAUSTED"),
             Answer::InOutbox => drop(self.wait(message.slot)),
             Answer::Won => self.hold(message.slot),
             _ => {}
@@ -143,28 +147,29 @@ impl Reference {
 
     /// Every wait here is longer than a minute.
     pub(super) fn waits_in_outbox(&self, slot: Slot) -> bool {
-        let job = &self.jobs[&slot];
-        (job.due > self.now || self.is_in_sql || self.lane.is_paused(self.now))
-            && self.events.contains_key(&(slot, job.generation))
+        self.jobs[&slot].due > self.now || self.is_in_sql || self.lane.is_paused(self.now)
     }
 
     fn wait(&mut self, slot: Slot) -> Outcome {
         if !self.waits_in_outbox(slot) {
             return Outcome::Ended(Ended::Waiting);
         }
-        let job = &self.jobs[&slot];
-        self.events.entry((slot, job.generation)).and_modify(|event| *event = event.again(job.due));
+        let job = self.job(slot);
+        job.message.again(job.due);
         Outcome::Ended(Ended::InOutbox)
     }
 
     fn hold(&mut self, slot: Slot) {
         let (name, end) = (self.claims.len(), self.now.plus(CLAIM_LEASE));
-        let is_in_sql = self.is_in_sql;
+        let (is_in_sql, now) = (self.is_in_sql, self.now);
         let job = self.make(slot, Transition::Claim);
         job.attempts += 1;
         (job.holder, job.lease) = (Some(name), Some(end));
-        let held = Held { slot, attempt: job.attempts, generation: job.generation, is_in_sql };
-        self.claims.push(held);
+        job.message.hidden = None;
+        if !job.message.is_taken {
+            (job.message.due, job.message.sent) = (None, job.message.sent.or(Some(now)));
+        }
+        self.claims.push(Held { slot, is_in_sql });
     }
 
     /// The claim that `number` refers to; 0 is the newest.
@@ -177,9 +182,7 @@ impl Reference {
     pub(super) fn holding(&self, number: usize) -> Result<Slot, Outcome> {
         let name = self.claim_of(number).ok_or(Outcome::Nothing)?;
         let held = self.claims[name];
-        let fence = (JobStatus::Claimed, Some(name), held.attempt, held.generation);
-        let job = self.jobs.get(&held.slot);
-        let holds = job.is_some_and(|job| (job.status, job.holder, job.attempts, job.generation) == fence);
+        let holds = self.jobs.get(&held.slot).is_some_and(|job| job.holder == Some(name));
         if holds { Ok(held.slot) } else { Err(Outcome::Ended(Ended::Lost)) }
     }
 
@@ -206,12 +209,8 @@ impl Reference {
     }
 
     pub(super) fn succeed(&mut self, slot: Slot) {
-        self.make(slot, Transition::Complete);
-        if self.lane.is_paused(self.now) {
-            self.lane.pauses = 1;
-        } else {
-            (self.lane.pauses, self.lane.paused) = (0, None);
-        }
+        let finisher = self.jobs[&slot].holder;
+        self.make(slot, Transition::Complete).finisher = finisher;
         *self.effects.entry(slot).or_default() += 1;
     }
 
@@ -232,7 +231,8 @@ impl Reference {
             self.make(slot, Transition::Retry);
         }
         let job = self.jobs.get_mut(&slot).unwrap();
-        (job.due, job.blocked) = (due, 0);
+        job.blocked = 0;
+        job.return_at(due);
         if is_last { Outcome::Ended(Ended::Dead) } else { self.wait(slot) }
     }
 
@@ -291,7 +291,9 @@ impl Reference {
         if self.lane.is_paused(self.now) {
             self.lane.paused = self.lane.paused.max(Some(self.now.plus(PAUSE)));
         } else {
-            (self.lane.pauses, self.lane.paused) = (self.lane.pauses + 1, Some(self.now.plus(PAUSE)));
+            let pauses = if self.is_still_busy() { self.lane.pauses + 1 } else { 1 };
+            (self.lane.pauses, self.lane.paused) = (pauses, Some(self.now.plus(PAUSE)));
+            self.lane.busy_since = Some(self.now);
         }
         if let Ok(slot) = self.holding(claim) {
             self.give_back(slot, self.now.plus(PAUSE)).deferred += 1;
@@ -300,9 +302,18 @@ impl Reference {
         Outcome::Paused { pauses: self.lane.pauses }
     }
 
+    /// Whether a pause for a busy service has just ended, and no job has succeeded since it began.
+    fn is_still_busy(&self) -> bool {
+        let since = self.lane.busy_since;
+        since.is_some()
+            && self.lane.paused.is_some_and(|end| end.hour == self.now.hour)
+            && !self.jobs.values().any(|job| job.status == JobStatus::Succeeded && job.finished > since)
+    }
+
     fn give_back(&mut self, slot: Slot, due: Instant) -> &mut Job {
         let job = self.make(slot, Transition::Release);
-        (job.attempts, job.due) = (job.attempts - 1, due);
+        job.attempts -= 1;
+        job.return_at(due);
         job
     }
 

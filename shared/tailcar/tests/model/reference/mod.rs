@@ -35,7 +35,7 @@ impl Instant {
     }
 }
 
-/// A row of `job`.
+/// A job with its state.
 #[derive(Clone, Debug)]
 pub struct Job {
     pub status: JobStatus,
@@ -55,37 +55,43 @@ pub struct Job {
     pub deferred: i32,
     pub finished: Option<Instant>,
     pub dismissed: Option<Instant>,
+    /// The claim that has completed it.
+    pub finisher: Option<usize>,
+    pub message: Outgoing,
 }
 
 impl Job {
     fn is_held(&self, now: Instant) -> bool {
         self.status == JobStatus::Claimed && self.lease.is_some_and(|end| end > now)
     }
+
+    /// Whether relays and workers have to leave it alone.
+    fn is_hidden(&self, now: Instant) -> bool {
+        self.is_held(now) || self.message.hidden.is_some_and(|end| end > now)
+    }
 }
 
-/// A row of `outbox_event`. It is NEW if it is neither published nor dead.
-#[derive(Clone, Debug)]
-pub struct Event {
-    pub send_round: i32,
+/// A job's message, which is either due at some time or sent. Of a finished job's, only the round matters.
+#[derive(Clone, Debug, Default)]
+pub struct Outgoing {
+    pub round: i32,
     pub returns: i32,
-    pub attempts: i32,
-    pub due: Instant,
-    pub published: Option<Instant>,
-    pub reason: Option<String>,
+    pub failures: i32,
+    pub due: Option<Instant>,
+    pub sent: Option<Instant>,
+    pub hidden: Option<Instant>,
+    pub is_taken: bool,
 }
 
-impl Event {
+impl Outgoing {
     fn new(due: Instant) -> Self {
-        Self { send_round: 0, returns: 0, attempts: 0, due, published: None, reason: None }
+        Self { due: Some(due), ..Self::default() }
     }
 
-    fn is_new(&self) -> bool {
-        self.published.is_none() && self.reason.is_none()
-    }
-
-    /// NEW again, and due at `due`.
-    fn again(&self, due: Instant) -> Self {
-        Self { send_round: self.send_round + 1, returns: self.returns, ..Self::new(due) }
+    /// Asks for another message at `due`.
+    fn again(&mut self, due: Instant) {
+        *self =
+            Self { round: self.round + 1, returns: self.returns, is_taken: self.is_taken, ..Self::new(due) };
     }
 }
 
@@ -98,6 +104,8 @@ pub struct Lane {
     pub retry: Option<Instant>,
     pub pauses: i32,
     pub paused: Option<Instant>,
+    /// When the last pause began, unless it was an operator's.
+    pub busy_since: Option<Instant>,
 }
 
 impl Lane {
@@ -114,7 +122,7 @@ pub struct Relay {
     pub sent: Vec<EventKey>,
 }
 
-/// One return of an event to NEW.
+/// One round of a job's message, as a relay has read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EventKey {
     pub slot: Slot,
@@ -126,8 +134,6 @@ pub struct EventKey {
 #[derive(Clone, Copy, Debug)]
 pub struct Held {
     pub slot: Slot,
-    pub attempt: i32,
-    pub generation: i32,
     pub is_in_sql: bool,
 }
 
@@ -141,7 +147,6 @@ pub struct Message {
 pub struct Reference {
     now: Instant,
     jobs: BTreeMap<Slot, Job>,
-    events: BTreeMap<(Slot, i32), Event>,
     lane: Lane,
     lanes_taken: usize,
     pub relays: [Relay; 2],
@@ -211,7 +216,6 @@ impl Reference {
             Operation::BuryStrays => self.bury_strays(),
             Operation::Purge => self.purge(),
             Operation::DeleteJob(slot) => self.delete_job(*slot),
-            Operation::DeleteEvents(slot) => self.delete_events(*slot),
             Operation::Pass(hours) => {
                 self.now.hour += hours;
                 Outcome::Nothing
@@ -244,6 +248,10 @@ impl Reference {
         self.jobs.iter().filter(|(_, job)| !job.status.is_terminal()).map(|(slot, _)| *slot).collect()
     }
 
+    fn job(&mut self, slot: Slot) -> &mut Job {
+        self.jobs.get_mut(&slot).unwrap()
+    }
+
     fn is_stale(&self, slot: Slot) -> bool {
         slot.window_generation().is_some_and(|generation| generation < self.window_generation())
     }
@@ -268,8 +276,7 @@ impl Reference {
     /// Checks what must be true after each step.
     pub fn check(&self) -> Result<(), String> {
         for (slot, job) in &self.jobs {
-            let event = self.events.get(&(*slot, job.generation));
-            if !job.status.is_terminal() && event.is_some_and(|event| event.reason.is_some()) {
+            if !job.status.is_terminal() && job.message.due.or(job.message.sent).is_none() {
                 return Err(format!("nothing will ever wake {slot:?}"));
             }
         }

@@ -1,12 +1,11 @@
 //! The relays: lanes, and the events they send.
 
-use tailcar::relay::burial::Burial;
 use tailcar::relay::lease::LaneWrite;
 
-use super::{Event, EventKey, Lane, Message, Reference};
+use super::{EventKey, Instant, Job, Lane, Message, Reference};
 use crate::model::operations::Step;
 use crate::model::outcome::{Outcome, Took};
-use crate::model::real::{BACK_OFF, CLAIM_LEASE, LANE_LEASE, POSTPONED, STRAY_GRACE};
+use crate::model::real::{BACK_OFF, LANE_LEASE, POSTPONED, STRAY_GRACE};
 use crate::model::subject::DESTINATION;
 
 impl Reference {
@@ -78,39 +77,21 @@ impl Reference {
         Outcome::Read(self.due())
     }
 
-    pub(super) fn hide(&mut self, relay: usize) {
-        let due = self.now.plus(POSTPONED + 1);
-        for key in self.relays[relay].sent.clone() {
-            if let Some(event) = self.new_event(key) {
-                event.due = due;
-            }
-        }
+    pub(super) fn due(&self) -> Vec<EventKey> {
+        let mut due = self.unsent_since(self.now);
+        due.retain(|key| key.slot.destination() == DESTINATION && !self.lane.is_paused(self.now));
+        due
     }
 
-    pub(super) fn receive(&mut self, relay: usize) {
-        let (mut received, due) = (self.due(), self.now.plus(CLAIM_LEASE));
-        for key in &mut received {
-            let event = self.new_event(*key).unwrap();
-            key.send_round += 1;
-            (event.send_round, event.due) = (key.send_round, due);
-            self.queue.push(Message { slot: key.slot, generation: key.generation });
-        }
-        self.relays[relay].sent = received;
-    }
-
-    fn due(&self) -> Vec<EventKey> {
-        let due = self.events.iter().filter(|((slot, _), event)| {
-            slot.destination() == DESTINATION
-                && event.is_new()
-                && event.due <= self.now
-                && !self.lane.is_paused(self.now)
+    fn unsent_since(&self, since: Instant) -> Vec<EventKey> {
+        let unsent = self.jobs.iter().filter(|(_, job)| {
+            !job.status.is_terminal()
+                && !job.is_hidden(self.now)
+                && job.message.due.is_some_and(|due| due <= since)
         });
-        due.map(|((slot, generation), event)| EventKey {
-            slot: *slot,
-            generation: *generation,
-            send_round: event.send_round,
-        })
-        .collect()
+        unsent
+            .map(|(&slot, job)| EventKey { slot, generation: job.generation, send_round: job.message.round })
+            .collect()
     }
 
     fn send(&mut self, relay: usize) -> Outcome {
@@ -121,23 +102,30 @@ impl Reference {
         Outcome::Nothing
     }
 
+    /// A job that has ended or is in somebody's hands counts although it is not marked, since it needs no further message.
     fn mark(&mut self, relay: usize) -> Outcome {
-        let mut marked = 0;
-        for key in std::mem::take(&mut self.relays[relay].sent) {
-            let now = self.now;
-            if let Some(event) = self.new_event(key) {
-                event.published = Some(now);
-                marked += 1;
+        let (now, mut settled) = (self.now, 0);
+        let sent = std::mem::take(&mut self.relays[relay].sent);
+        for key in &sent {
+            if let Some(Job { message, .. }) = self.unsent(*key) {
+                (message.due, message.sent, message.hidden, message.is_taken) =
+                    (None, Some(now), None, false);
+                settled += 1;
             }
         }
-        Outcome::Rows(marked)
+        for key in sent {
+            let job = self.jobs.get(&key.slot);
+            settled += u64::from(job.is_none_or(|job| job.status.is_terminal() || job.is_hidden(now)));
+        }
+        Outcome::Rows(settled)
     }
 
-    /// The event, if it is NEW and did not become NEW again since the relay read it. A relay that was frozen may remember
-    /// an event that has been removed.
-    pub(super) fn new_event(&mut self, key: EventKey) -> Option<&mut Event> {
-        let event = self.events.get_mut(&(key.slot, key.generation))?;
-        (event.is_new() && event.send_round == key.send_round).then_some(event)
+    /// The job, if it is waiting for the round of its message that the relay has read. A relay that was frozen may remember a job
+    /// that has been removed.
+    pub(super) fn unsent(&mut self, key: EventKey) -> Option<&mut Job> {
+        let job =
+            self.jobs.get_mut(&key.slot).filter(|job| !job.status.is_terminal() && !job.is_held(self.now))?;
+        (job.message.sent.is_none() && job.message.round == key.send_round).then_some(job)
     }
 
     fn postpone(&mut self, relay: usize) -> Outcome {
@@ -146,8 +134,8 @@ impl Reference {
         }
         let key = self.relays[relay].read.remove(0);
         let due = self.now.plus(POSTPONED);
-        let Some(event) = self.new_event(key) else { return Outcome::Rows(0) };
-        (event.attempts, event.due) = (event.attempts + 1, due);
+        let Some(Job { message, .. }) = self.unsent(key) else { return Outcome::Rows(0) };
+        (message.failures, message.due) = (message.failures + 1, Some(due));
         Outcome::Rows(1)
     }
 
@@ -156,46 +144,23 @@ impl Reference {
             return Outcome::Nothing;
         }
         let key = self.relays[relay].read.remove(0);
-        Outcome::Burial(self.bury_events(&[key]))
+        self.bury_unsendable(&[key])
     }
 
     pub(super) fn bury_strays(&mut self) -> Outcome {
-        let since = self.now.plus(-STRAY_GRACE);
-        let strays = self.events.iter().filter(|((slot, _), event)| {
-            slot.destination() != DESTINATION && event.is_new() && event.due <= since
-        });
-        let keys: Vec<_> = strays
-            .map(|((slot, generation), event)| EventKey {
-                slot: *slot,
-                generation: *generation,
-                send_round: event.send_round,
-            })
-            .collect();
-        Outcome::Burial(self.bury_events(&keys))
+        let mut strays = self.unsent_since(self.now.plus(-STRAY_GRACE));
+        strays.retain(|key| key.slot.destination() != DESTINATION);
+        self.bury_unsendable(&strays)
     }
 
-    /// Makes events DEAD, each with its job of the same generation. If the job is held, neither is changed.
-    fn bury_events(&mut self, keys: &[EventKey]) -> Burial {
-        let mut burial = Burial::default();
+    fn bury_unsendable(&mut self, keys: &[EventKey]) -> Outcome {
+        let mut dead = 0;
         for key in keys {
-            if self.new_event(*key).is_none() {
-                continue;
-            }
-            let event = self.events.get_mut(&(key.slot, key.generation)).unwrap();
-            let job = &self.jobs[&key.slot];
-            let is_its_job = job.generation == key.generation;
-            if is_its_job && job.is_held(self.now) {
-                event.due = job.lease.unwrap();
-                burial.deferred += 1;
-                continue;
-            }
-            event.reason = Some("REFUSED".to_owned());
-            burial.dead += 1;
-            if is_its_job && !job.status.is_terminal() {
+            if self.unsent(*key).is_some() {
                 self.kill(key.slot, "UNSENDABLE");
-                burial.jobs += 1;
+                dead += 1;
             }
         }
-        burial
+        Outcome::Buried(dead)
     }
 }

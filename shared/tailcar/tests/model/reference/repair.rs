@@ -4,7 +4,7 @@ use tailcar::job::JobStatus;
 use tailcar::repair::dead_letter::decide::Mismatch;
 use testkit::transition::Transition;
 
-use super::{Event, Job, Message, Reference};
+use super::{Instant, Job, Message, Outgoing, Reference};
 use crate::model::outcome::{Decision, Moved, Outcome};
 use crate::model::real::{LONGEST_DELAY, SAFE_DELAY, SPACING, SPACING_MAX};
 use crate::model::subject::Slot;
@@ -30,7 +30,7 @@ impl Reference {
         Outcome::Nothing
     }
 
-    /// As with claims, all verdicts are found before anything changes.
+    /// All verdicts are found before anything changes.
     pub(super) fn dead_letter(&mut self, numbers: &[usize]) -> Outcome {
         let asked = self.distinct_messages(numbers);
         let verdicts: Vec<_> = asked.iter().map(|message| self.verdict(*message)).collect();
@@ -55,9 +55,6 @@ impl Reference {
             _ if message.generation < job.generation => Decision::Superseded,
             _ if job.status.is_terminal() => Decision::Finished,
             _ if job.is_held(self.now) => Decision::Held,
-            _ if !self.events.contains_key(&(message.slot, job.generation)) => {
-                Decision::Unmatched(Mismatch::NoEvent)
-            }
             _ => Decision::Returned,
         }
     }
@@ -65,15 +62,15 @@ impl Reference {
     /// The job stays as it is. If it only waits, its next message comes when it is due, otherwise later each
     /// time.
     fn send_again(&mut self, message: Message) {
-        let job = &self.jobs[&message.slot];
+        let job = self.jobs.get_mut(&message.slot).unwrap();
         let waits_until = job.due.max(self.lane.paused.unwrap_or(job.due));
-        let event = self.events.get_mut(&(message.slot, message.generation)).unwrap();
-        let due = if waits_until > event.published.unwrap_or(self.now) {
+        let due = if waits_until > job.message.sent.unwrap_or(self.now) {
             job.due.max(self.now)
         } else {
-            self.now.plus((SPACING << event.returns.min(30)).min(SPACING_MAX))
+            self.now.plus((SPACING << job.message.returns.min(30)).min(SPACING_MAX))
         };
-        *event = Event { returns: event.returns + 1, ..event.again(due) };
+        job.message.again(due);
+        job.message.returns += 1;
     }
 
     pub(super) fn redrive_all(&mut self) -> Outcome {
@@ -110,13 +107,14 @@ impl Reference {
             return Moved::Stale;
         }
         if !dry_run {
-            self.bring_back(slot);
+            // A job that was cancelled before its time is scheduled again.
+            let is_cancelled = job.reason.as_deref() == Some("CANCELLED");
+            self.bring_back(slot, if is_cancelled { job.enqueued.max(self.now) } else { self.now });
         }
         Moved::Done
     }
 
-    pub(super) fn bring_back(&mut self, slot: Slot) {
-        let now = self.now;
+    pub(super) fn bring_back(&mut self, slot: Slot, due: Instant) {
         let job = self.make(slot, Transition::Redrive);
         job.generation += 1;
         if job.reason.as_deref() == Some("WORKFLOW_CONFLICT") {
@@ -124,12 +122,10 @@ impl Reference {
         }
         (job.attempts, job.blocked, job.deferred) = (0, 0, 0);
         job.reason = None;
-        let due = job.enqueued.max(now);
         (job.due, job.enqueued) = (due, due);
         (job.requeued, job.requeues) = (None, 0);
         job.dismissed = None;
-        let generation = job.generation;
-        self.events.insert((slot, generation), Event::new(due));
+        job.message = Outgoing { round: job.message.round + 1, ..Outgoing::new(due) };
     }
 
     pub(super) fn dismiss(&mut self, slot: Slot) -> Outcome {
@@ -154,8 +150,6 @@ impl Reference {
         let overdue: Vec<_> = overdue.map(|(slot, _)| *slot).collect();
         for slot in overdue.iter().copied() {
             self.kill(slot, if self.is_stale(slot) { "STALE" } else { "EXPIRED" });
-            let its_event = (slot, self.generation(slot));
-            self.events.retain(|key, event| *key != its_event || !event.is_new());
         }
         Outcome::Expired(overdue)
     }
@@ -166,23 +160,19 @@ impl Reference {
             let job = self.jobs.get_mut(slot).unwrap();
             job.status = Transition::Requeue.apply(job.status).unwrap();
             (job.requeued, job.requeues) = (Some(self.now), job.requeues + 1);
-            self.events
-                .entry((*slot, job.generation))
-                .and_modify(|event| *event = event.again(self.now))
-                .or_insert(Event { send_round: job.requeues, ..Event::new(self.now) });
+            job.message.again(self.now);
         }
         Outcome::Requeued(lost)
     }
 
-    /// Not finished, its event sent or gone, and silent for longer than the delay, which doubles.
+    /// Not finished, its message sent, and silent for longer than the delay, which doubles.
     fn is_lost(&self, slot: Slot) -> bool {
         let job = &self.jobs[&slot];
-        let event = self.events.get(&(slot, job.generation));
-        let published = event.and_then(|event| event.published);
+        let sent = job.message.sent;
         let patience = SAFE_DELAY.saturating_mul(1 << job.requeues.min(30)).min(LONGEST_DELAY);
-        let last_sign = published.max(Some(job.due)).max(job.requeued).max(job.lease);
+        let last_sign = sent.max(Some(job.due)).max(job.requeued).max(job.lease);
         !job.status.is_terminal()
-            && (published.is_some() || event.is_none())
+            && sent.is_some()
             && last_sign.is_some_and(|instant| instant < self.now.plus(-patience))
     }
 }

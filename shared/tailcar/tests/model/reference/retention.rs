@@ -1,7 +1,6 @@
 //! What the janitor may remove, as described in `docs/reference/database.md`.
 
 use tailcar::job::JobStatus;
-use tailcar::repair::janitor::Removed;
 
 use super::{Instant, Job, Reference};
 use crate::model::outcome::Outcome;
@@ -13,28 +12,20 @@ fn settled(job: &Job) -> Option<Instant> {
 }
 
 impl Reference {
-    /// Removes retirable jobs with their events. Their effects stay.
+    /// Removes retirable jobs. Their effects stay.
     pub(super) fn purge(&mut self) -> Outcome {
-        let is_sent = |slot: &Slot| self.events.iter().all(|((of, _), event)| of != slot || !event.is_new());
-        let served = self.jobs.iter().filter(|(slot, job)| self.is_retirable(job) && is_sent(slot));
+        let served = self.jobs.iter().filter(|(_, job)| self.is_retirable(job));
         let served: Vec<_> = served.map(|(slot, _)| *slot).collect();
-        let events = self.events.len();
         for slot in &served {
             self.delete_job(*slot);
         }
-        let events = (events - self.events.len()) as u64;
-        Outcome::Removed(Removed { jobs: served.len() as u64, events })
+        Outcome::Removed(served.len() as u64)
     }
 
     pub(super) fn delete_job(&mut self, slot: Slot) -> Outcome {
         if let Some(job) = self.jobs.remove(&slot) {
             *self.earlier.entry(slot).or_default() += i64::from(job.status == JobStatus::Succeeded);
         }
-        self.delete_events(slot)
-    }
-
-    pub(super) fn delete_events(&mut self, slot: Slot) -> Outcome {
-        self.events.retain(|(of, _), _| *of != slot);
         Outcome::Nothing
     }
 

@@ -1,14 +1,16 @@
 //! The reference's rows in the form in which they are compared.
 
-use super::{Event, Instant, Reference};
-use crate::model::rows::{EventRow, FailureRow, JobRow, LaneRow, Rows, failure_jobs};
+use tailcar::JobStatus;
+
+use super::{Instant, Outgoing, Reference};
+use crate::model::rows::{FailureRow, JobRow, LaneRow, MessageRow, Rows, failure_jobs};
 
 impl Reference {
     pub fn rows(&self) -> Rows {
         let jobs =
             self.jobs.keys().map(|slot| (format!("job {slot:?}"), format!("{:?}", self.job_row(*slot))));
-        let events = self.events.iter().map(|((slot, generation), event)| {
-            (format!("event {slot:?} of {generation}"), format!("{:?}", self.event_row(event)))
+        let messages = self.unfinished().into_iter().map(|slot| {
+            (format!("message {slot:?}"), format!("{:?}", self.message_row(&self.jobs[&slot].message)))
         });
         let windows = self.windows.iter().map(|(minute, generation)| {
             (format!("window {minute}"), format!("generation {generation}, backfilled {}", *minute != 0))
@@ -16,7 +18,7 @@ impl Reference {
         let effects =
             self.effects.iter().map(|(slot, count)| (format!("effects {slot:?}"), count.to_string()));
         let jobs = jobs.chain(effects).chain([failure_jobs(self.failure_rows())]);
-        jobs.chain(events).chain(windows).chain([("lane".to_owned(), self.lane_row())]).collect()
+        jobs.chain(messages).chain(windows).chain([("lane".to_owned(), self.lane_row())]).collect()
     }
 
     pub fn failure_rows(&self) -> Vec<FailureRow> {
@@ -41,32 +43,22 @@ impl Reference {
             generation: job.generation,
             workflow: job.workflow,
             reason: job.reason.clone(),
-            due: self.hours(job.due),
+            due: (!job.status.is_terminal()).then(|| self.hours(job.due)),
             lease: job.lease.map(|end| self.hours(end)),
             holder: job.holder,
-            requeues: job.requeues,
-            blocked: job.blocked,
+            requeues: if job.status == JobStatus::Dead { 0 } else { job.requeues },
+            blocked: if job.status == JobStatus::Succeeded { 0 } else { job.blocked },
             deferred: job.deferred,
             finished: job.finished.map(|instant| self.hours(instant)),
             dismissed: job.dismissed.is_some(),
         }
     }
 
-    fn event_row(&self, event: &Event) -> EventRow {
-        let status = match event {
-            Event { published: Some(_), .. } => "PUBLISHED",
-            Event { reason: Some(_), .. } => "DEAD",
-            _ => "NEW",
-        };
-        EventRow {
-            status,
-            send_round: event.send_round,
-            returns: event.returns,
-            attempts: event.attempts,
-            due: self.hours(event.due),
-            published: event.published.map(|instant| self.hours(instant)),
-            reason: event.reason.clone(),
-        }
+    fn message_row(&self, message: &Outgoing) -> MessageRow {
+        let Outgoing { round, returns, failures, is_taken, .. } = *message;
+        let [due, sent, hidden] =
+            [message.due, message.sent, message.hidden].map(|time| time.map(|time| self.hours(time)));
+        MessageRow { round, returns, failures, due, sent, hidden, is_taken }
     }
 
     fn lane_row(&self) -> String {

@@ -15,16 +15,15 @@ impl Reference {
 
     pub(super) fn claim_in_sql(&mut self, number: usize, has_time: bool) -> Outcome {
         let Some(message) = self.distinct_messages(&[number]).pop() else { return Outcome::Nothing };
-        let answer = match self.answer(&[message], 0, true) {
-            Answer::Won if !has_time && self.waits_in_outbox(message.slot) => Answer::InOutbox,
-            Answer::Won if !has_time => Answer::Early,
+        let answer = match self.answer(message, true) {
+            Answer::Won if !has_time => Answer::InOutbox,
             answer => answer,
         };
         self.obey(message, answer);
         if answer == Answer::InOutbox && !self.lane.is_paused(self.now) {
-            // The event of an overdue job is due only from now on.
-            let event = self.events.get_mut(&(message.slot, message.generation)).unwrap();
-            event.due = event.due.max(self.now);
+            // The message of an overdue job is due only from now on.
+            let outgoing = &mut self.jobs.get_mut(&message.slot).unwrap().message;
+            outgoing.due = outgoing.due.max(Some(self.now));
         }
         let action = if answer.is_final() {
             self.acknowledge(message);

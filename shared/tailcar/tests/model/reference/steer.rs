@@ -4,7 +4,7 @@ use tailcar::job::JobStatus;
 use tailcar::{Cancellation, Enqueued, JobState, Rescheduling};
 use testkit::transition::Transition;
 
-use super::{Event, Reference};
+use super::{Outgoing, Reference};
 use crate::model::outcome::Outcome;
 use crate::model::subject::{DESTINATION, Slot};
 
@@ -17,7 +17,7 @@ impl Reference {
         let (outcome, due) = (self.enqueue(slot), self.now.plus(delay));
         let job = self.jobs.get_mut(&slot).unwrap();
         (job.due, job.enqueued, job.requested) = (due, due, (due.hour, delay));
-        self.events.insert((slot, 0), Event::new(due));
+        job.message = Outgoing::new(due);
         outcome
     }
 
@@ -41,8 +41,6 @@ impl Reference {
         }
         if was != JobState::Dead {
             self.make(slot, Transition::Bury);
-            let its_event = (slot, self.generation(slot));
-            self.events.retain(|key, event| *key != its_event || !event.is_new());
         }
         let now = Some(self.now);
         let job = self.make(slot, Transition::Dismiss);
@@ -63,11 +61,10 @@ impl Reference {
         };
         let (due, job) = (self.now.plus(hours.max(0)), self.jobs.get_mut(&slot).unwrap());
         if job.status == JobStatus::Pending && due >= job.enqueued {
-            (job.due, job.enqueued) = (due, due);
+            (job.due, job.enqueued, job.message.due) = (due, due, job.message.due.map(|_| due));
         } else {
             self.cancel(slot);
-            self.jobs.get_mut(&slot).unwrap().enqueued = due;
-            self.bring_back(slot);
+            self.bring_back(slot, due);
         }
         Outcome::Rescheduling(Rescheduling::Rescheduled { was })
     }
@@ -90,12 +87,12 @@ impl Reference {
         let waiting = self.jobs.get_mut(&slot).filter(|job| !job.status.is_terminal() && !job.is_held(now));
         let Some(job) = waiting else { return Outcome::Woken(false) };
         (job.due, job.enqueued, job.requeued) = (job.due.min(now), job.enqueued.min(now), Some(now));
-        self.events.entry((slot, job.generation)).and_modify(|event| *event = event.again(now));
+        job.message.again(now);
         Outcome::Woken(true)
     }
 
     pub(super) fn pause_lane(&mut self, hours: i64) -> Outcome {
-        (self.lane.pauses, self.lane.paused) = (1, Some(self.now.plus(hours)));
+        (self.lane.pauses, self.lane.paused, self.lane.busy_since) = (1, Some(self.now.plus(hours)), None);
         Outcome::Nothing
     }
 
@@ -105,13 +102,11 @@ impl Reference {
         }
         (self.lane.pauses, self.lane.paused) = (0, None);
         for slot in self.unfinished().into_iter().filter(|slot| slot.destination() == DESTINATION) {
-            let job = &self.jobs[&slot];
-            let due = job.due.max(job.lease.unwrap_or_default()).max(self.now);
-            if let Some(event) = self.events.get_mut(&(slot, job.generation))
-                && job.enqueued <= self.now
-                && (event.published.is_some() || event.due > due)
-            {
-                *event = event.again(due);
+            let job = self.jobs.get_mut(&slot).unwrap();
+            let due = job.due.max(self.now);
+            let is_late = job.message.sent.is_some() || job.message.due.max(job.message.hidden) > Some(due);
+            if is_late && job.enqueued <= self.now && !job.is_held(self.now) {
+                job.message.again(due);
             }
         }
         Outcome::Resumed(true)

@@ -16,15 +16,23 @@ use testkit::windows::{corrected, first_minute, opened};
 
 /// A job for each combination of what a claim looks at. The only window is in its second generation.
 const EVERY_STATE: &str = "
-    insert into job (job_id, job_type, payload, destination, status, attempt_count, max_attempts, blocked_count,
-                     redrive_generation, next_attempt_at, enqueued_at, max_age, dataset, window_start, window_generation)
-    select lpad(to_hex(row_number() over ()), 64, '0'), 'any', '{}', destination, status, attempts, most, blocked,
-           generation, now() + wait, now() - interval '1 hour', max_age, tied.*
-      from unnest('{news, other}'::text[]) as destination, unnest('{PENDING, RETRY}'::text[]) as status,
-           generate_series(0, 1) as attempts, generate_series(1, 2) as most, generate_series(1, 2) as blocked,
-           generate_series(0, 1) as generation, unnest('{0, 1 hour}'::interval[]) as wait,
-           unnest('{null, 1 minute, 1 day}'::interval[]) as max_age,
-           (values (null, null, null), ('us8', $1, 1), ('us8', $1, 2), ('missing', $1, 1)) as tied
+    with state as materialized (
+        select lpad(to_hex(row_number() over ()), 64, '0') as id, *
+          from unnest('{news, other}'::text[]) as destination, unnest('{PENDING, RETRY}'::text[]) as status,
+               generate_series(0, 1) as attempts, generate_series(1, 3) as most, generate_series(0, 2) as blocked,
+               generate_series(0, 1) as generation, unnest('{0, 1 hour}'::interval[]) as wait,
+               unnest('{null, 1 minute, 1 day}'::interval[]) as max_age,
+               (values (null, null, null), ('us8', $1, 1), ('us8', $1, 2), ('missing', $1, 1)) as tied (dataset, start, version)
+         where status = 'RETRY' or attempts + blocked = 0
+    ), asked as (
+        insert into job (job_id, job_type, payload, destination, dataset, window_start, window_generation)
+        select id, 'any', '{}', destination, dataset, start, version from state
+    )
+    insert into outbox (job_id, job_type, destination, status, attempt_count, max_attempts, blocked_count, redrive_generation,
+                        next_attempt_at, send_at, enqueued_at, max_age, has_window)
+    select id, 'any', destination, status, attempts, most, blocked, generation, now() + wait, now(), now() - interval '1 hour',
+           max_age, dataset is not null
+      from state
     returning job_id";
 
 /// Each answer with its job, and each job's row, without times and holders.
@@ -37,8 +45,7 @@ async fn result(db: impl PgExecutor<'_>, answers: Vec<Answered>) -> (Vec<String>
         });
         format!("{answer:?} {} {job:?}", wait.is_some())
     });
-    let rows =
-        "select to_jsonb(job) - '{claimed_by, lease_until, finished_at}'::text[] from job order by job_id";
+    let rows = "select to_jsonb(job) - '{claimed_by, lease_until, finished_at, sent_at}'::text[] from tailcar_job_detail as job order by job_id";
     (told.collect(), sqlx::query_scalar(rows).fetch_all(db).await.unwrap())
 }
 
@@ -46,8 +53,8 @@ async fn result(db: impl PgExecutor<'_>, answers: Vec<Answered>) -> (Vec<String>
 async fn claiming_new_jobs_first_changes_no_answer_and_no_row_in_any_state(db: PgPool) {
     corrected(&db, &opened(&db, first_minute()).await).await;
     for (paused, generations) in [(false, [0, 0]), (false, [1, 0]), (true, [0, 1])] {
-        let reset = "with gone as (delete from job)
-                     insert into lane (destination, pause_count, paused_until) select 'news', 1, now() + '1 day' where $1";
+        sqlx::query("delete from job").execute(&db).await.unwrap();
+        let reset = "insert into lane (destination, pause_count, paused_until) select 'news', 1, now() + '1 day' where $1";
         sqlx::query(reset).bind(paused).execute(&db).await.unwrap();
         let ids: Vec<String> =
             sqlx::query_scalar(EVERY_STATE).bind(first_minute()).fetch_all(&db).await.unwrap();
@@ -77,7 +84,7 @@ async fn claiming_new_jobs_first_changes_no_answer_and_no_row_in_any_state(db: P
 async fn new_job_is_claimed_although_the_claim_of_its_neighbour_fails(db: PgPool) {
     let expired = queued(&db, &NewJob { max_age: Some(Duration::from_secs(1)), ..new_job("expired") }).await;
     age(&db, &expired).await;
-    sqlx::query("alter table job add check (status <> 'DEAD')").execute(&db).await.unwrap();
+    sqlx::query("alter table job_death add check (false)").execute(&db).await.unwrap();
     let messages = [asked(&db, &expired).await, asked(&db, &queued_job(&db).await).await];
 
     let answers = claim_new_first(&db, DESTINATION, &messages, LEASE).await.unwrap();
@@ -88,14 +95,14 @@ async fn new_job_is_claimed_although_the_claim_of_its_neighbour_fails(db: PgPool
 
 #[testkit::test(OwnSchema)]
 async fn plans_that_were_made_for_an_empty_table_read_no_other_jobs(db: PgPool) {
-    sqlx::raw_sql("alter table job set (autovacuum_enabled = false); analyze job")
+    sqlx::raw_sql("alter table job set (autovacuum_enabled = false); alter table outbox set (autovacuum_enabled = false); analyze job, outbox")
         .execute(&db)
         .await
         .unwrap();
     let mut session = crowd(&db, 1).await.acquire().await.unwrap().detach();
     let mut buffers_for = async |name: String| {
         let job = new_job(&name);
-        let run = buffers_in(&mut session, &["job"], async |db| {
+        let run = buffers_in(&mut session, &["job", "outbox"], async |db| {
             enqueue_one(db, &job).await.unwrap();
             assert_eq!(enqueue_one(db, &job).await.unwrap(), Enqueued::Known);
             let claim_new = "select from tailcar_outbox.tailcar_claim_new('other', array[$1], '1 minute')";
@@ -103,7 +110,8 @@ async fn plans_that_were_made_for_an_empty_table_read_no_other_jobs(db: PgPool) 
         });
         let enqueuing = run.await.unwrap().1;
         let claim = testkit::jobs::claimed(&db, &job.id()).await.claim;
-        let run = buffers_in(&mut session, &["job"], async |db| complete(db, &[&claim]).await.unwrap());
+        let run =
+            buffers_in(&mut session, &["job", "outbox"], async |db| complete(db, &[&claim]).await.unwrap());
         let (done, completing) = run.await.unwrap();
         assert_eq!(done.len(), 1);
         enqueuing + completing
@@ -131,8 +139,8 @@ async fn job_has_the_same_rows_alone_as_among_others(db: PgPool) {
         ..new_job("full")
     };
     let request = JobRequest::from(job).run_at(DateTime::UNIX_EPOCH + TimeDelta::days(100_000));
-    let rows = "select jsonb_build_array(to_jsonb(job) - 'created_at' - 'requested_delay', to_jsonb(event) - 'sequence')
-                  from job join outbox_event as event using (job_id)";
+    let rows = "select jsonb_build_array(to_jsonb(job) - 'created_at' - 'requested_delay', to_jsonb(outbox) - 'created_at' - 'sequence')
+                  from job join outbox using (job_id)";
 
     let mut written: Vec<Value> = Vec::new();
     for copies in [1, 2] {
@@ -171,37 +179,30 @@ async fn job_conflicts_alone_exactly_as_among_others(db: PgPool) {
 async fn job_is_completed_alone_exactly_as_among_others(db: PgPool) {
     let job = queued_job(&db).await;
     let token = testkit::jobs::claimed(&db, &job).await.claim.claimed_by();
-    let arguments = "from job, lateral (values (coalesce($1, gen_random_uuid()), $2, $3)) as given (holder, attempt, generation)";
+    let arguments = "from job, lateral (values (coalesce($1, gen_random_uuid()))) as given (holder)";
     let calls = [
-        "tailcar_complete(array[job_id], array[holder], array[attempt], array[generation], '{7}') <> '{}'",
+        "tailcar_complete(array[job_id], array[holder], '{7}') <> '{}'",
         // An id from a user's column brings that column's collation along.
-        r#"tailcar_complete_or_fail(job_id collate "POSIX", holder, attempt, generation, 7) is not null"#,
+        r#"tailcar_complete_or_fail(job_id collate "POSIX", holder, 7) is not null"#,
     ];
-    let pause = "insert into lane (destination, pause_count, paused_until)
-                 select $1, $2, now() + $3 * interval '1 hour' where $2 > 0";
-    let rows = "select jsonb_build_array(to_jsonb(job) - 'finished_at', pause_count, paused_until is null)
-                  from job left join lane using (destination)";
+    let rows =
+        "select to_jsonb(job_success) - 'finished_at' from job_success where not exists (select from outbox)";
 
-    for (pauses, hours_left) in [(0, 0), (1, 1), (1, -1), (2, 1), (2, -1)] {
-        for claim in [(Some(token), 1, 0), (None, 1, 0), (Some(token), 2, 0), (Some(token), 1, 1)] {
-            let mut results: Vec<Option<Value>> = Vec::new();
-            for call in calls {
-                let mut tx = db.begin().await.unwrap();
-                let pause = sqlx::query(pause).bind(DESTINATION).bind(pauses).bind(hours_left);
-                pause.execute(&mut *tx).await.unwrap();
-                let call = sqlx::query_scalar(sqlx::AssertSqlSafe(format!("select {call} {arguments}")));
-                let is_done = call.bind(claim.0).bind(claim.1).bind(claim.2).fetch_one(&mut *tx).await;
-                results.push(match is_done {
-                    Ok(true) => Some(sqlx::query_scalar(rows).fetch_one(&mut *tx).await.unwrap()),
-                    Ok(false) => None,
-                    Err(sqlx::Error::Database(lost)) if lost.code().as_deref() == Some("TC001") => None,
-                    Err(error) => panic!("{error}"),
-                });
-                tx.rollback().await.unwrap();
-            }
-            assert_eq!(results[0].is_some(), claim == (Some(token), 1, 0));
-            assert_eq!(results[0], results[1], "{claim:?} after {pauses} pauses, {hours_left} h");
+    for holder in [Some(token), None] {
+        let mut results: Vec<Option<Value>> = Vec::new();
+        for call in calls {
+            let mut tx = db.begin().await.unwrap();
+            let call = sqlx::query_scalar(sqlx::AssertSqlSafe(format!("select {call} {arguments}")));
+            results.push(match call.bind(holder).fetch_one(&mut *tx).await {
+                Ok(true) => Some(sqlx::query_scalar(rows).fetch_one(&mut *tx).await.unwrap()),
+                Ok(false) => None,
+                Err(sqlx::Error::Database(lost)) if lost.code().as_deref() == Some("TC001") => None,
+                Err(error) => panic!("{error}"),
+            });
+            tx.rollback().await.unwrap();
         }
+        assert_eq!(results[0].is_some(), holder.is_some());
+        assert_eq!(results[0], results[1], "{holder:?}");
     }
 }
 

@@ -7,36 +7,12 @@ use tailcar::database::roles::{COMPONENTS, create_logins, prefix};
 use tailcar::repair::reconciler::{Pace, Position, requeue};
 
 /// Tables of the protocol, and the roles that may read them.
-const READERS: [(&str, &[&str]); 4] = [
-    (
-        "job",
-        &[
-            "collector",
-            "consumer",
-            "dead_letter",
-            "reconciler",
-            "janitor",
-            "monitor",
-            "operator",
-            "api",
-            "inbox",
-        ],
-    ),
-    (
-        "outbox_event",
-        &[
-            "collector",
-            "relay",
-            "consumer",
-            "dead_letter",
-            "reconciler",
-            "janitor",
-            "monitor",
-            "operator",
-            "api",
-            "inbox",
-        ],
-    ),
+const READERS: [(&str, &[&str]); 7] = [
+    ("job", &["collector", "consumer", "reconciler", "monitor", "operator", "api"]),
+    ("outbox", &["collector", "consumer", "dead_letter", "reconciler", "monitor", "operator", "api"]),
+    ("job_success", &["consumer", "reconciler", "monitor", "operator", "api"]),
+    ("job_death", &["collector", "consumer", "monitor", "operator", "api"]),
+    ("integration_event", &["relay", "reconciler", "janitor", "monitor", "operator", "api"]),
     ("lane", &["relay", "consumer", "dead_letter", "monitor", "operator", "api"]),
     ("quarantined_message", &["dead_letter", "janitor", "monitor", "operator", "api"]),
 ];
@@ -81,12 +57,16 @@ async fn relay_can_not_touch_a_job(db: PgPool) {
     let relay = logged_in(&db, "relay").await;
     for statement in [
         "select from job",
-        "update job set status = 'SUCCEEDED'",
+        "select from jobs",
+        "update job set payload = '{}'",
+        "update outbox set status = 'RETRY'",
+        "insert into job_success default values",
         "delete from job",
         "insert into job default values",
-        "delete from outbox_event",
-        "update outbox_event set body = ''",
-        "update outbox_event set dead_reason = 'X'",
+        "delete from outbox",
+        "delete from integration_event",
+        "update integration_event set body = ''",
+        "update integration_event set dead_reason = 'X'",
     ] {
         assert!(is_refused(&relay, statement).await, "{statement}");
     }
@@ -97,11 +77,18 @@ async fn sweeper_cannot_touch_events_and_jobs_nor_a_reconciler_the_state_of_a_jo
     let sweeper = logged_in(&db, "sweeper").await;
     let reconciler = logged_in(&db, "reconciler").await;
 
-    for statement in ["select from outbox_event", "delete from outbox_event", "select from job"] {
+    for statement in
+        ["select from integration_event", "select from outbox", "delete from outbox", "select from job"]
+    {
         assert!(is_refused(&sweeper, statement).await, "{statement}");
     }
-    for statement in ["update job set status = 'DEAD'", "update job set attempt_count = 0", "delete from job"]
-    {
+    for statement in [
+        "update outbox set status = 'RETRY'",
+        "update outbox set attempt_count = 0",
+        "delete from outbox",
+        "insert into job_death default values",
+        "delete from job",
+    ] {
         assert!(is_refused(&reconciler, statement).await, "{statement}");
     }
 }
@@ -162,7 +149,7 @@ async fn master_that_is_no_superuser_migrates_and_makes_the_logins(db: PgPool) {
     let relay = logged_in(&db, "relay").await;
     assert!(applied.iter().any(|migration| migration == "0001 base"), "{applied:?}");
     assert!(is_refused(&relay, "select from tailcar_outbox.job").await);
-    sqlx::query("select from tailcar_outbox.outbox_event").execute(&relay).await.unwrap();
+    sqlx::query("select from tailcar_outbox.tailcar_messages").execute(&relay).await.unwrap();
     tailcar::database::migrate::require(&relay).await.unwrap();
     relay.close().await;
     pool.close().await;
@@ -179,9 +166,12 @@ async fn schema_that_is_too_old_is_refused_by_name(db: PgPool) {
     tailcar::migrate(&db).await.unwrap();
     tailcar::database::migrate::require(&db).await.unwrap();
 
-    sqlx::query("delete from tailcar_outbox._sqlx_migrations where version = 3").execute(&db).await.unwrap();
+    sqlx::query("delete from tailcar_outbox._sqlx_migrations where version = 113")
+        .execute(&db)
+        .await
+        .unwrap();
     let refusal = tailcar::database::migrate::require(&db).await.unwrap_err().to_string();
-    assert!(refusal.contains("requires migration 0003 job artifact index"), "{refusal}");
+    assert!(refusal.contains("requires migration 0113 job views"), "{refusal}");
 }
 
 #[testkit::test(Empty)]
@@ -212,4 +202,17 @@ async fn reconciler_enqueues_periodic_jobs_but_cannot_cancel(db: PgPool) {
 
     assert_eq!(testkit::number::whole(&db, "select count(*) from job").await, 2);
     assert!(is_refused(&reconciler, "select tailcar_outbox.tailcar_cancel_job('tick', 'any')").await);
+}
+
+#[testkit::test(OwnSchema)]
+async fn no_function_that_everybody_may_execute_runs_as_its_owner(db: PgPool) {
+    let open = "select oid::regprocedure::text from pg_proc
+                 where pronamespace = 'tailcar_outbox'::regnamespace and prosecdef and has_function_privilege('public', oid, 'execute')";
+    for has_roles in [false, true] {
+        if has_roles {
+            tailcar::migrate(&db).await.unwrap();
+        }
+        let open: Vec<String> = sqlx::query_scalar(open).fetch_all(&db).await.unwrap();
+        assert_eq!(open, [""; 0], "with roles: {has_roles}");
+    }
 }

@@ -48,7 +48,7 @@ async fn quiet(network: &Network, each_second: usize) {
 /// Enqueues a job, and waits until it is sent and its lane is free again.
 async fn sent(db: &PgPool, label: &str) {
     fill(db, NEWS, label, 1, "{}").await.unwrap();
-    until(db, "select (bool_and(status = 'PUBLISHED') and every(lease_token is null))::int::bigint from outbox_event, lane").await;
+    until(db, "select (bool_and(sent_at is not null) and every(lease_token is null))::int::bigint from outbox, lane").await;
 }
 
 #[testkit::test(OwnSchema)]
@@ -112,7 +112,7 @@ async fn lanes_look_for_themselves_if_the_watch_cannot(db: PgPool) {
     execute(&db, "drop function tailcar_outbox.tailcar_due_destinations").await;
     beside_relay(&db, 4, async |_| {
         fill(&db, NEWS, "a", 1, "{}").await.unwrap();
-        until(&db, "select count(*) from outbox_event where status = 'PUBLISHED'").await;
+        until(&db, "select count(*) from outbox where sent_at is not null").await;
     })
     .await;
 }

@@ -11,7 +11,8 @@ use tokio::time::sleep;
 use crate::relay::fixtures::{BUDGET, NEWS, execute, number, settings, until, url};
 
 const PUBLISH: &str = "select tailcar_publish('news', 'prompt')";
-const LATE_IS_SENT: &str = "select count(*) from outbox_event where body = 'late' and status = 'PUBLISHED'";
+const LATE_IS_SENT: &str =
+    "select count(*) from integration_event where body = 'late' and status = 'PUBLISHED'";
 
 /// Runs `test` while a steady flow of events keeps the lane's cursor at the present. Returns how often `late` was sent.
 async fn beside_busy_relay(db: &PgPool, reach: &str, test: impl AsyncFnOnce()) -> usize {
@@ -51,8 +52,8 @@ async fn event_of_a_transaction_that_outlasts_the_reach_is_sent_once(db: PgPool)
 async fn lane_goes_back_only_as_far_as_a_rescan_has_found_an_event(db: PgPool) {
     // No transaction that began so long ago has ended, so only a read from the start could find the older event.
     let two_old_events = "select tailcar_publish('news', 'late'), tailcar_publish('news', 'out of reach');
-                          update outbox_event set next_attempt_at = now() - interval '1 min' where body = 'late';
-                          update outbox_event set next_attempt_at = now() - interval '1 h' where body = 'out of reach'";
+                          update integration_event set next_attempt_at = now() - interval '1 min' where body = 'late';
+                          update integration_event set next_attempt_at = now() - interval '1 h' where body = 'out of reach'";
     let test = async || {
         sqlx::raw_sql(two_old_events).execute(&db).await.unwrap();
 
@@ -62,7 +63,8 @@ async fn lane_goes_back_only_as_far_as_a_rescan_has_found_an_event(db: PgPool) {
     assert_eq!(Box::pin(beside_busy_relay(&db, "reach", test)).await, 1);
 
     assert_eq!(
-        number(&db, "select count(*) from outbox_event where body = 'out of reach' and status = 'NEW'").await,
+        number(&db, "select count(*) from integration_event where body = 'out of reach' and status = 'NEW'")
+            .await,
         1
     );
 }

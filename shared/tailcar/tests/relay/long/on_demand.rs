@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::relay::fixtures::{BUDGET, NEWS, execute, on_demand, settings, until};
 
 const HOUR: Duration = Duration::from_hours(1);
-const SENT: &str = "select count(*) from outbox_event where status = 'PUBLISHED'";
+const SENT: &str = "select count(*) from outbox where sent_at is not null";
 
 fn relay(db: &PgPool, linger: Duration) -> Relay<Queues> {
     Relay::new(db.clone(), Queues::default(), Settings { linger, ..settings(&[NEWS, "idle"]) })

@@ -29,20 +29,12 @@ async fn execute(db: &PgPool, sql: &'static str) {
 /// outbox, where nothing is due.
 async fn bad_weather(db: &PgPool) {
     // PostgreSQL would count the buffers of a vacuum too.
-    execute(db, "alter table outbox_event set (autovacuum_enabled = false)").await;
+    execute(db, "alter table outbox set (autovacuum_enabled = false)").await;
     fill(db, "broken", "a", 10_000, "{}").await.unwrap();
     fill(db, "news", "history", 20_000, "{}").await.unwrap();
-    execute(
-        db,
-        "update outbox_event set next_attempt_at = now() + interval '1 h' where destination = 'broken'",
-    )
-    .await;
-    execute(
-        db,
-        "update outbox_event set status = 'PUBLISHED', published_at = now() where destination = 'news'",
-    )
-    .await;
-    vacuum(db, &["outbox_event"]).await;
+    execute(db, "update outbox set send_at = now() + interval '1 h' where destination = 'broken'").await;
+    execute(db, "update outbox set send_at = null, sent_at = now() where destination = 'news'").await;
+    vacuum(db, &["outbox"]).await;
 }
 
 /// Reads on from `cursor`, and returns the cost.
@@ -134,6 +126,7 @@ async fn new_job_reads_no_other_jobs_after_the_table_has_grown(db: PgPool) {
     const MAIL: JobType = JobType::new("mail");
     let new = |number| NewJob::new(&MAIL, MAIL.identity().integer("n", number), json!({}));
     execute(&db, "alter table job set (autovacuum_enabled = false)").await;
+    execute(&db, "alter table outbox set (autovacuum_enabled = false)").await;
     let mut writer = connection(&db).await;
     for number in 0..10 {
         enqueue_one(&mut writer, &new(number)).await.unwrap();
@@ -141,7 +134,7 @@ async fn new_job_reads_no_other_jobs_after_the_table_has_grown(db: PgPool) {
     fill(&db, "news", "history", 5_000, "{}").await.unwrap();
 
     let enqueue = async |writer: &mut PgConnection| enqueue_one(writer, &new(10)).await.unwrap();
-    let (_, buffers) = buffers_in(&mut writer, &["job"], enqueue).await.unwrap();
+    let (_, buffers) = buffers_in(&mut writer, &["job", "outbox"], enqueue).await.unwrap();
 
     assert!(buffers <= 50, "{buffers} buffers of jobs");
 }
@@ -173,7 +166,7 @@ async fn costly_statements(db: &mut PgConnection, count: u16) -> Vec<String> {
     let refused: Vec<_> =
         read(db).await.map(|key| Unsendable { key, reason: "R", error: "e".into() }).collect();
     let (buried, burying) = cost(db, async |db| burial::bury(db, &refused).await.unwrap()).await;
-    assert_eq!([postponed, marked, buried.dead], [u64::from(count); 3]);
+    assert_eq!([postponed, marked, buried], [u64::from(count); 3]);
 
     [("read", reading), ("postpone", postponing), ("mark", marking), ("bury", burying)]
         .into_iter()
@@ -184,22 +177,23 @@ async fn costly_statements(db: &mut PgConnection, count: u16) -> Vec<String> {
 
 /// The result of `act`, with its buffers and its sequential scans of the outbox.
 async fn cost<T>(db: &mut PgConnection, act: impl AsyncFnOnce(&mut PgConnection) -> T) -> (T, (i64, i64)) {
-    let scans = || sqlx::query_scalar::<_, i64>("select pg_stat_get_xact_numscans('outbox_event'::regclass)");
+    let scans =
+        || sqlx::query_scalar::<_, i64>("select pg_stat_get_xact_numscans('integration_event'::regclass)");
     let counted = async |db: &mut PgConnection| {
         let before = scans().fetch_one(&mut *db).await.unwrap();
         (act(db).await, scans().fetch_one(db).await.unwrap() - before)
     };
-    let ((value, scans), buffers) = buffers_of(db, counted).await.unwrap();
+    let ((value, scans), buffers) = buffers_in(db, &["integration_event"], counted).await.unwrap();
     (value, (buffers, scans))
 }
 
 #[testkit::test(OwnSchema)]
 async fn burst_on_a_young_outbox_costs_the_same_for_each_event(db: PgPool) {
-    execute(&db, "alter table outbox_event set (autovacuum_enabled = false)").await;
+    execute(&db, "alter table integration_event set (autovacuum_enabled = false)").await;
     let mut relay = connection(&db).await;
     publish(&mut relay, 5_000).await;
-    execute(&db, "update outbox_event set status = 'PUBLISHED', published_at = now()").await;
-    vacuum(&db, &["outbox_event", "job"]).await;
+    execute(&db, "update integration_event set status = 'PUBLISHED', published_at = now()").await;
+    vacuum(&db, &["integration_event", "job", "outbox"]).await;
     publish(&mut relay, 20_000).await;
 
     assert_eq!(costly_statements(&mut relay, 500).await, [""; 0]);
@@ -207,10 +201,10 @@ async fn burst_on_a_young_outbox_costs_the_same_for_each_event(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn plans_made_for_an_empty_outbox_hold_in_a_burst(db: PgPool) {
-    execute(&db, "alter table outbox_event set (autovacuum_enabled = false)").await;
+    execute(&db, "alter table integration_event set (autovacuum_enabled = false)").await;
     let mut relay = connection(&db).await;
-    for statistics in ["select 'none'", "analyze outbox_event, job"] {
-        execute(&db, "truncate outbox_event, job cascade").await;
+    for statistics in ["select 'none'", "analyze integration_event, job, outbox"] {
+        execute(&db, "truncate integration_event, job cascade").await;
         execute(&db, statistics).await;
         // PostgreSQL may keep a plan after five executions.
         for _ in 0..8 {
@@ -226,6 +220,7 @@ async fn plans_made_for_an_empty_outbox_hold_in_a_burst(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn mark_of_redriven_events_reads_no_backlog_of_jobs(db: PgPool) {
     execute(&db, "alter table job set (autovacuum_enabled = false)").await;
+    execute(&db, "alter table outbox set (autovacuum_enabled = false)").await;
     let mut relay = connection(&db).await;
     let read = async |db: &mut PgConnection| {
         let events = outbox::read_ordered(db, "a.fifo", "", BOUNDS).await.unwrap().events;
@@ -235,7 +230,7 @@ async fn mark_of_redriven_events_reads_no_backlog_of_jobs(db: PgPool) {
     let refused = read(&mut relay).await.map(|key| Unsendable { key, reason: "R", error: "e".into() });
     burial::bury(&mut *relay, &refused.collect::<Vec<_>>()).await.unwrap();
     let dead: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
-    vacuum(&db, &["job"]).await;
+    vacuum(&db, &["job", "outbox"]).await;
     fill(&db, "news", "backlog", 5_000, "{}").await.unwrap();
     let selection = Selection::Ids(dead.into_iter().map(|id| JobId::try_from(id).unwrap()).collect());
     let order = Order { selection, dry_run: false, who: "test".to_owned(), why: "test".to_owned() };
@@ -243,8 +238,8 @@ async fn mark_of_redriven_events_reads_no_backlog_of_jobs(db: PgPool) {
     let keys: Vec<_> = read(&mut relay).await.collect();
 
     let mark = async |db: &mut PgConnection| outbox::mark_published(db, &keys).await.unwrap();
-    let (_, buffers) = buffers_in(&mut relay, &["job"], mark).await.unwrap();
+    let (_, buffers) = buffers_in(&mut relay, &["job", "outbox"], mark).await.unwrap();
 
-    assert_eq!(number::whole(&db, "select count(*) from job where status = 'SUCCEEDED'").await, 100);
+    assert_eq!(number::whole(&db, "select count(*) from jobs where status = 'SUCCEEDED'").await, 100);
     assert!(buffers <= 30 * 100, "{buffers} buffers of jobs to mark 100 events");
 }

@@ -18,9 +18,8 @@ const CASES: u64 = 200;
 /// An hour on the database's clock, so that real time counts for nothing.
 const SECOND: Duration = Duration::from_hours(1);
 const ENQUEUE: &str = "select tailcar_enqueue_job('news')";
-const SEND: &str = "update outbox_event set status = 'PUBLISHED', published_at = now() where status = 'NEW'";
-const IN_FLIGHT: &str =
-    "(select job_id from outbox_event where status = 'PUBLISHED' order by sequence limit 1)";
+const SEND: &str = "update outbox set send_at = null, sent_at = now() where sent_at is null";
+const IN_FLIGHT: &str = "(select job_id from outbox where sent_at is not null order by sequence limit 1)";
 
 /// A rule that is left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +91,7 @@ impl<'a> World<'a> {
                 }
             }
             is_stranded = !self.is_attended()
-                && number(self.db, "select count(*) from outbox_event where status = 'NEW'").await > 0;
+                && number(self.db, "select count(*) from outbox where sent_at is null").await > 0;
         }
         for tx in self.writers.into_iter().filter_map(|writer| writer.tx) {
             tx.rollback().await.unwrap();
@@ -191,7 +190,7 @@ impl<'a> World<'a> {
         if self.in_flight > 0 {
             let succeed = format!("delete from job where job_id = {IN_FLIGHT}");
             let (end, sql) = match self.dice.u32(0..6) {
-                0 => ("fails", format!("select tailcar_resend('news', {IN_FLIGHT}, 0, now() + '1 minute')")),
+                0 => ("fails", format!("select tailcar_resend({IN_FLIGHT}, now() + '1 minute')")),
                 1 => ("enqueues another", format!("with done as ({succeed}) {ENQUEUE}")),
                 _ => ("succeeds", succeed),
             };

@@ -13,10 +13,11 @@ use aws_sdk_sqs::types::QueueAttributeName;
 use sqlx::PgPool;
 use tailcar::relay::sqs::SqsSender;
 use tailcar::relay::{Ending, LaneReport, Relay, Settings};
-use testkit::outbox::fill;
+use testkit::outbox::{EVENT_ATTRIBUTE_BYTES, fill, fill_events};
 
 const NEWS: &str = "news";
 const MIB: usize = 1_048_576;
+const LONGEST: usize = MIB - EVENT_ATTRIBUTE_BYTES;
 
 async fn emulator() -> SdkConfig {
     std::env::var_os("AWS_ENDPOINT_URL").expect("run it with `make test`, which starts the emulator");
@@ -53,11 +54,11 @@ async fn arrived(aws: &SdkConfig, queue_url: &str) -> usize {
 async fn messages_of_every_size_arrive_and_what_the_queue_can_not_take_is_dead(db: PgPool) {
     let aws = emulator().await;
     let queue_url = queue(&aws, MIB).await;
-    fill(&db, NEWS, "full", 1, &"x".repeat(MIB)).await.unwrap();
-    fill(&db, NEWS, "over", 1, &"x".repeat(MIB + 1)).await.unwrap();
-    fill(&db, NEWS, "large", 10, &"y".repeat(200 * 1024)).await.unwrap();
+    fill_events(&db, NEWS, 1, &"x".repeat(LONGEST)).await.unwrap();
+    fill_events(&db, NEWS, 1, &"x".repeat(LONGEST + 1)).await.unwrap();
+    fill_events(&db, NEWS, 10, &"y".repeat(200 * 1024)).await.unwrap();
     fill(&db, NEWS, "small", 100, "{}").await.unwrap();
-    let with_key = "update outbox_event set ordering_key = 'us8:AAPL', trace_header = 'Root=1-5759e988-bd862e3fe1be46a994272793'";
+    let with_key = "update outbox set ordering_key = 'us8:AAPL', trace_header = 'Root=1-5759e988-bd862e3fe1be46a994272793'";
     sqlx::query(with_key).execute(&db).await.unwrap();
 
     let report = drain(&db, &aws, queue_url.clone()).await;
@@ -70,8 +71,8 @@ async fn messages_of_every_size_arrive_and_what_the_queue_can_not_take_is_dead(d
 async fn maximum_of_the_queue_itself_is_asked_for_and_respected(db: PgPool) {
     let aws = emulator().await;
     let queue_url = queue(&aws, 1_024).await;
-    fill(&db, NEWS, "fits", 3, &"x".repeat(1_024)).await.unwrap();
-    fill(&db, NEWS, "over", 1, &"x".repeat(1_025)).await.unwrap();
+    fill_events(&db, NEWS, 3, &"x".repeat(1_024 - EVENT_ATTRIBUTE_BYTES)).await.unwrap();
+    fill_events(&db, NEWS, 1, &"x".repeat(1_025 - EVENT_ATTRIBUTE_BYTES)).await.unwrap();
 
     let report = drain(&db, &aws, queue_url).await;
 

@@ -101,7 +101,7 @@ mod long {
                 () = relay.sender().death.notified() => end_lease(&db).await,
             }
         };
-        let new = "select count(*) from outbox_event where status = 'NEW'";
+        let new = "select count(*) from integration_event where status = 'NEW'";
         let is_over = AtomicBool::new(false);
         let relays = async {
             while sqlx::query_scalar::<_, i64>(new).fetch_one(&db).await.unwrap() > 0 {

@@ -133,7 +133,7 @@ async fn only_a_trace_header_of_x_ray_reaches_sqs_and_without_its_lineage(db: Pg
         (&format!("{root};Baggage={}", "x".repeat(256)), None),
     ] {
         fill(&db, NEWS, header, 1, "{}").await.unwrap();
-        sqlx::query("update outbox_event set trace_header = $1").bind(header).execute(&db).await.unwrap();
+        sqlx::query("update outbox set trace_header = $1").bind(header).execute(&db).await.unwrap();
 
         assert_eq!(run(&db, &aws).await.published, 1);
         assert_eq!(received.try_recv().unwrap().as_str(), sent);

@@ -10,6 +10,7 @@ use tailcar::JobId;
 use tailcar::consumer::{Queue, VisibilityChange};
 use tailcar::job::Message;
 use tailcar::repair::dead_letter::{DeadLetter, Error};
+use testkit::jobs::succeed_where;
 
 use super::{execute, job, status};
 
@@ -73,16 +74,11 @@ async fn kept(db: &PgPool) -> Vec<(String, String)> {
 async fn each_message_is_acknowledged_or_left_by_what_its_job_is(db: PgPool) {
     let [waiting, done, redriven, held] =
         [job(&db, "1").await, job(&db, "2").await, job(&db, "3").await, job(&db, "4").await];
+    succeed_where(&db, &format!("job_id = '{done}'")).await;
+    execute(&db, "update outbox set redrive_generation = 1 where job_id = $1", &redriven).await;
     execute(
         &db,
-        "update job set status = 'SUCCEEDED', attempt_count = 1, finished_at = now() where job_id = $1",
-        &done,
-    )
-    .await;
-    execute(&db, "update job set redrive_generation = 1 where job_id = $1", &redriven).await;
-    execute(
-        &db,
-        "update job set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(),
+        "update outbox set status = 'CLAIMED', attempt_count = 1, claimed_by = gen_random_uuid(),
                         lease_until = now() + interval '90 seconds' where job_id = $1",
         &held,
     )

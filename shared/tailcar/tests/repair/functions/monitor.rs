@@ -6,7 +6,7 @@ use serde_json::Value;
 use sqlx::PgPool;
 use tailcar::monitor::Gauges;
 
-use super::{execute, job};
+use super::{execute, job, move_to};
 
 async fn jobs_of_unknown_destinations(db: &PgPool) -> Value {
     let gauges = Gauges::read(db, vec!["news".to_owned()], BTreeMap::new()).await.unwrap();
@@ -20,11 +20,10 @@ async fn waiting_and_dead_jobs_of_a_destination_that_nobody_configured_are_count
     job(&db, "known").await;
     assert_eq!(jobs_of_unknown_destinations(&db).await, 0);
 
-    let elsewhere = "update job set destination = 'elsewhere' where job_id = $1";
-    execute(&db, elsewhere, &job(&db, "waiting").await).await;
+    move_to(&db, "elsewhere", &job(&db, "waiting").await).await;
     let dead = job(&db, "dead").await;
-    execute(&db, elsewhere, &dead).await;
-    let dies = "update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now() where job_id = $1";
+    move_to(&db, "elsewhere", &dead).await;
+    let dies = "select tailcar_record_death(outbox, 'DLQ', null) from outbox where job_id = $1";
     execute(&db, dies, &dead).await;
 
     assert_eq!(jobs_of_unknown_destinations(&db).await, 2);
@@ -33,7 +32,7 @@ async fn waiting_and_dead_jobs_of_a_destination_that_nobody_configured_are_count
 #[testkit::test(OwnSchema)]
 async fn each_dead_job_counts_for_the_alarm_of_one_destination_and_every_alarm_gets_a_number(db: PgPool) {
     let dead = "select tailcar_enqueue_job(name) from unnest('{news, misspelt, removed}'::text[]) as name;
-                update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now()";
+                select tailcar_record_death(outbox, 'DLQ', null) from outbox";
     sqlx::raw_sql(dead).execute(&db).await.unwrap();
 
     let gauges =

@@ -6,8 +6,7 @@ use tailcar::repair::operator::{Error, answer};
 
 use super::{execute, job, status};
 
-const BURY: &str =
-    "update job set status = 'DEAD', dead_reason = 'DLQ', finished_at = now() where job_id = $1";
+const BURY: &str = "select tailcar_record_death(outbox, 'DLQ', null) from outbox where job_id = $1";
 
 #[testkit::test(OwnSchema)]
 async fn dead_job_is_found_by_a_dry_run_redriven_and_inspected(db: PgPool) {

@@ -8,7 +8,7 @@ use sqlx::PgPool;
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::repair::reconciler::{self, Pace, Position};
 
-use super::{execute, job};
+use super::{job, move_to};
 
 #[testkit::test(OwnSchema)]
 async fn run_that_has_no_time_left_is_continued_by_the_next_and_both_say_what_they_did(db: PgPool) {
@@ -16,7 +16,7 @@ async fn run_that_has_no_time_left_is_continued_by_the_next_and_both_say_what_th
         job(&db, name).await;
     }
     let price = job(&db, "c").await;
-    execute(&db, "update job set destination = 'price', requeue_count = 0 where job_id = $1", &price).await;
+    move_to(&db, "price", &price).await;
     let pace = Pace { limit: 1, ..Pace::default() };
     let from = Mutex::default();
     let run = async |time| reconciler::run(&db, &pace, TimeLeft::lasting(time), &from).await.unwrap();
@@ -38,8 +38,8 @@ async fn run_that_has_no_time_left_is_continued_by_the_next_and_both_say_what_th
 async fn page_that_fails_is_tried_first_by_the_next_run_and_then_no_longer_holds_up_the_others(db: PgPool) {
     job(&db, "a").await;
     let price = job(&db, "b").await;
-    execute(&db, "update job set destination = 'price', requeue_count = 0 where job_id = $1", &price).await;
-    let refuse_price = "alter table job add check (destination <> 'price' or requeue_count = 0)";
+    move_to(&db, "price", &price).await;
+    let refuse_price = "alter table outbox add check (destination <> 'price' or requeue_count = 0)";
     sqlx::query(refuse_price).execute(&db).await.unwrap();
     let (pace, from) = (Pace { limit: 1, ..Pace::default() }, Mutex::<Position>::default());
 
@@ -48,7 +48,7 @@ async fn page_that_fails_is_tried_first_by_the_next_run_and_then_no_longer_holds
         reconciler::run(&db, &pace, TimeLeft::lasting(Duration::from_mins(1)), &from).await.unwrap_err();
         starts_over.push(*from.lock().unwrap() == Position::default());
         // PostgreSQL reports an error before it releases the statement's locks, and the next run would skip a locked row.
-        sqlx::query("select from job, outbox_event for update").execute(&db).await.unwrap();
+        sqlx::query("select from outbox for update").execute(&db).await.unwrap();
     }
 
     assert_eq!(starts_over, [false, true]);
