@@ -48,7 +48,7 @@ class Outbox:
 
     def job(self, job_id):
         return self.db.execute(
-            """select job.*, message_status as event, extract(epoch from jobs.next_attempt_at - now()) as wait,
+            """select job.*, message_status as event, extract(epoch from job.next_attempt_at - now()) as wait,
                       (select count(*) from effect where effect.job_id = job.job_id) as effects
                  from tailcar_outbox.tailcar_job_detail as job where job_id = %s""",
             [job_id],

@@ -82,7 +82,8 @@ def test_finish_after_a_pause_does_not_depend_on_the_lane_and_a_later_job_shorte
         outbox.db.execute(FINISH, [later.job_id, later.token])
 
     assert [outbox.job(each.job_id).status for each in (first, later)] == ["SUCCEEDED"] * 2
-    assert outbox.value("select pause_count from tailcar_outbox.lane") == 0
+    fail(outbox, claim(outbox, outbox.message(outbox.add())), "busy")
+    assert outbox.value("select pause_count from tailcar_outbox.lane where paused_until > now()") == 1
 
 
 def test_claim_that_makes_a_job_dead_says_why_once(outbox):

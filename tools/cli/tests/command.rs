@@ -53,8 +53,8 @@ async fn outbox_is_installed_and_its_dead_job_redriven_without_a_stack(db: PgPoo
     assert_says(tailcar(&url, "status"), 2, "check DATABASE_URL, and if it is correct, install one");
     assert_says(tailcar(&url, "migrate"), 0, "_writer to that_user");
     let job = testkit::jobs::queued_job(&db).await;
-    let die = "select count(tailcar_outbox.tailcar_record_death(outbox, 'BOUNCED', null)) from tailcar_outbox.outbox";
-    sqlx::query(die).execute(&db).await.unwrap();
+    let die = "set local search_path = tailcar_outbox; select tailcar_record_death(outbox, 'BOUNCED', null) from outbox";
+    sqlx::raw_sql(die).execute(&db).await.unwrap();
     assert_says(tailcar(&url, "dead"), 1, "BOUNCED");
     assert_says(
         tailcar(&url, "dismiss --destination news --reason EXPIRED --why old --yes"),

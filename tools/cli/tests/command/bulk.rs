@@ -104,6 +104,7 @@ async fn operator_who_is_not_the_owner_needs_the_setting(db: PgPool) {
     tailcar::migrate(&db).await.unwrap();
     let url = outbox_with(&db, 0).await;
     let dead = "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:1');
+                set local search_path = tailcar_outbox;
                 select count(tailcar_outbox.tailcar_record_death(outbox, 'BOUNCED', null)) from tailcar_outbox.outbox";
     sqlx::raw_sql(dead).execute(&db).await.unwrap();
     let role: String =
@@ -159,7 +160,7 @@ async fn all_reaches_every_finished_job_whatever_fills_its_first_list(db: PgPool
     testkit::jobs::succeed_where(&db, "job_id in (select job_id from job where job_key = 'old')").await;
     let die = "select count(tailcar_record_death(outbox, 'NO', null)) from outbox;
                update job_death set finished_at = now() - substr(job_key, 5)::int * interval '1 s'
-                 from jobs where job.job_id = job_death.job_id";
+                 from job where job.job_id = job_death.job_id";
 
     // The jobs are unfinished, dead, and dead since one instant. A list cannot go on among the first and the last, but a
     // search for a text can.
@@ -201,6 +202,7 @@ async fn backlog_that_nobody_measures_any_more_is_given_with_its_age_and_without
 async fn copy_and_deletion_say_why_they_do_less_than_was_asked(db: PgPool) {
     let url = outbox_with(&db, 0).await;
     let paused = "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'order:1');
+                set local search_path = tailcar_outbox;
                   insert into tailcar_outbox.lane (destination, pause_count, paused_until) values ('mail', 1, now() + '1 hour')";
     sqlx::raw_sql(paused).execute(&db).await.unwrap();
     let deep = format!("{}1{}", r#"{"a":"#.repeat(20_000), "}".repeat(20_000));
