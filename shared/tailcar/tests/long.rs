@@ -65,10 +65,8 @@ mod relay {
 }
 
 mod repair {
-    mod fixtures;
-
     mod long {
-        mod trimming;
+        mod history;
     }
 }
 
