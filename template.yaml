@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: d2ec24f678778180
+      SchemaHash: 29b4a46c08523205
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

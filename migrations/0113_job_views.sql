@@ -50,11 +50,12 @@ select event_id, destination, status = 'NEW', next_attempt_at, sequence, send_ro
        null::text collate "C", null::integer, body, attributes
   from integration_event;
 
+-- The planner takes a row apart without building it only if its fields have the collations of their values.
 create type tailcar_answer as (
     answer              text,
     wait                interval,
-    job_id              text,
-    job_type            text,
+    job_id              text collate "C",
+    job_type            text collate "C",
     redrive_generation  integer,
     workflow_generation integer,
     send_round          integer,
@@ -72,13 +73,13 @@ create type tailcar_answer as (
     dead_reason         text,
     payload             jsonb,
     unset_fields        jsonb,
-    job_key             text,
-    group_name          text,
+    job_key             text collate "C",
+    group_name          text collate "C",
     trace_header        text,
-    artifact_key        text,
+    artifact_key        text collate "C",
     artifact_offset     bigint,
     artifact_length     bigint,
-    dataset             text,
+    dataset             text collate "C",
     window_start        timestamptz,
     window_generation   integer,
     death               jsonb

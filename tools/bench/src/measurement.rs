@@ -8,7 +8,7 @@ use futures::future::maybe_done;
 use futures::stream::{self, LocalBoxStream};
 
 use crate::entrant::{Entrant, Network, Queue, create_database};
-use crate::queues::tailcar::SORTED_HISTORY;
+use crate::queues::tailcar::{SCHEDULED, SORTED_HISTORY};
 use crate::{history, memory, relay};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -16,6 +16,8 @@ pub enum Condition {
     Plain,
     /// Tailcar's tables hold this many finished jobs.
     History(usize),
+    /// Tailcar's outbox holds a million jobs that are scheduled for later.
+    Scheduled,
     /// Tailcar has 100,000 events for a destination that is down.
     Down,
     /// An older transaction is open, like that of a backup. Meanwhile PostgreSQL removes no old row versions.
@@ -28,6 +30,7 @@ impl Condition {
         match self {
             Self::Plain | Self::Behind(_) => "",
             Self::History(_) => "history",
+            Self::Scheduled => "scheduled",
             Self::Down => "down",
             Self::Snapshot => "snapshot",
         }
@@ -73,14 +76,19 @@ impl Measurement {
 }
 
 async fn set_up<Q: Queue>(name: String, condition: Condition, jobs: usize) -> Entrant<Q> {
-    // Writing the history takes minutes, so its measurements share one database.
-    let database = if let Condition::History(_) = condition { condition.word() } else { &name };
+    // Writing so many jobs takes minutes, so their measurements share one database.
+    let database = if matches!(condition, Condition::History(_) | Condition::Scheduled) {
+        condition.word()
+    } else {
+        &name
+    };
     let database = database.replace(['/', '-'], "_");
     let is_new = create_database(&database).await;
     let network = if let Condition::Behind(network) = condition { network } else { Network::Near };
     let entrant = Entrant::new(&name, &database, network, jobs).await;
     match condition {
         Condition::History(jobs) if is_new => history::write(&entrant.db, SORTED_HISTORY, jobs).await,
+        Condition::Scheduled if is_new => drop(entrant.count(SCHEDULED).await),
         Condition::Down => relay::enqueue(&entrant.db, memory::DOWN, 100_000).await,
         _ => {}
     }

@@ -9,7 +9,7 @@ use crate::entrant::Transaction::{self, Own, Shared};
 use crate::entrant::{Entrant, Network, Queue, SIDE_BY_SIDE, Transactional};
 use crate::idle;
 use crate::life::Life;
-use crate::measurement::Condition::{self, Behind, Down, History, Plain, Snapshot};
+use crate::measurement::Condition::{self, Behind, Down, History, Plain, Scheduled, Snapshot};
 use crate::measurement::Measurement;
 use crate::queues::awa::{self, Awa};
 use crate::queues::graphile::{self, Graphile};
@@ -86,7 +86,7 @@ fn idle_worker<Q: Standing>(destinations: usize) -> Measurement {
 }
 
 pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
-    let all = &[Plain, History(history), Down, Snapshot];
+    let all = &[Plain, History(history), Scheduled, Down, Snapshot];
     let groups = [
         vec![
             under("enqueue-rust", all, jobs / 8, enqueue_from_rust::<Tailcar>),

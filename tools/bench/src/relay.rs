@@ -66,7 +66,10 @@ pub async fn path(entrant: &Entrant<Tailcar>, batch: usize, transaction: Option<
 pub async fn path_in_groups(entrant: &Entrant<Tailcar>, batch: usize) {
     let mut limits = Limits::default();
     limits.add(Limit::in_order()).unwrap();
-    Declarations::of_limits([Declaration::new(Small::TYPE.destination, limits)]).apply_once(&entrant.db).await.unwrap();
+    Declarations::of_limits([Declaration::new(Small::TYPE.destination, limits)])
+        .apply_once(&entrant.db)
+        .await
+        .unwrap();
     let send = async |numbers: Range<usize>, groups: usize| {
         let jobs = numbers.map(|number| keyed(Small::new()).group((number % groups).to_string()));
         enqueue_all(&mut entrant.db.acquire().await.unwrap(), jobs).await.unwrap();

@@ -4,4 +4,4 @@ CREATE OR REPLACE FUNCTION tailcar_claimed_ms(token uuid)
  RETURNS bigint
  LANGUAGE sql
  IMMUTABLE PARALLEL SAFE
-    return case when get_byte(uuid_send(token), 6) = 112 then ('x' || encode(uuid_send(token), 'hex'))::bit(48)::bigint end;
+    return case when get_byte(uuid_send(token), 6) = 112 then ('x' || encode(substr(uuid_send(token), 1, 6), 'hex'))::bit(48)::bigint end;

@@ -14,7 +14,8 @@ declare
 begin
     for name, numbers in
         select sequence, string_agg(format('(select %s limit $1)', source), ' union all ')
-          from (values ('tailcar_order_seq', 'sequence from outbox'),
+          -- The order makes the planner use an index. After a backlog, the outbox itself can be many empty pages.
+          from (values ('tailcar_order_seq', 'sequence from outbox order by job_id'),
                        ('tailcar_order_seq', 'max(sequence) from integration_event'),
                        ('tailcar_order_seq', 'place from tailcar_turn'),
                        ('operator_action_action_id_seq', 'max(action_id) from operator_action'),

@@ -16,11 +16,12 @@ begin
         update outbox
            set send_failures = send_failures + 1, send_at = now() + delay, send_error = error
           from failed
-         where ctid = any(array(select ctid
-                                  from outbox
-                                 where job_id = id and send_round = round and sent_at is null and job_type <> 'tailcar-event'
-                                   and (lease_until > now()) is not true
-                                   for no key update skip locked))
+         where job_id = any(array[id])
+           and (select true
+                  from outbox
+                 where job_id = id and send_round = round and sent_at is null and job_type <> 'tailcar-event'
+                   and (lease_until > now()) is not true
+                   for no key update skip locked)
         returning true
     ), of_events as (
         update integration_event

@@ -48,11 +48,11 @@ begin
                -- A job that waits leaves the front of the index, unless it waits to be taken over.
                send_at      = case when status = 'CLAIMED' then send_at else now() + asked.wait end
           from unnest(hidden_ids, rounds, waits) as asked (id, round, wait)
-         where ctid = any(array(select ctid
-                                  from outbox
-                                 where job_id = asked.id and send_round = asked.round and sent_at is null
-                                   and (lease_until > now()) is not true
-                                   for no key update skip locked));
+         where job_id = any(array[asked.id])
+           and (select true
+                  from outbox
+                 where job_id = asked.id and send_round = asked.round and sent_at is null and (lease_until > now()) is not true
+                   for no key update skip locked);
     end if;
     if most = 0 then
         return;

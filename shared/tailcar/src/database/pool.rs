@@ -31,6 +31,10 @@ const IDLE_TIMEOUT: Duration = Duration::from_mins(4);
 /// If an idle connection takes longer than this to respond to the query that tests it before its next use, the network is assumed
 /// to have dropped it.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+/// A connection that was idle for less than this is not tested, as long as another test has passed within [`TRUST_TIME`]. The pool has
+/// pinged it on its return, and the statements of one batch follow each other so closely.
+const JUST_USED: Duration = Duration::from_millis(2);
+const TRUST_TIME: Duration = Duration::from_millis(100);
 /// Connections are replaced regularly, so that a new address or password is noticed.
 const MAX_LIFETIME: Duration = Duration::from_mins(9);
 /// Limits that the server enforces for each session.
@@ -293,6 +297,8 @@ struct Check {
     /// When a check last timed out. Connections that were already idle then have probably been dropped too, so they are discarded
     /// without waiting a second for each.
     silent_at: Mutex<Option<Instant>>,
+    /// When the last check passed, unless one has failed since.
+    passed_at: Mutex<Option<Instant>>,
     /// Statements that reset the session in the same round trip.
     reset: String,
 }
@@ -319,12 +325,19 @@ impl Check {
         if idle_for >= IDLE_TIMEOUT || silent_at().is_some_and(|at| at.elapsed() <= idle_for) {
             return Err(dropped());
         }
-        tokio::time::timeout(CHECK_TIMEOUT, is_writable_after(&self.reset, connection)).await.unwrap_or_else(
-            |_| {
-                *silent_at() = Some(Instant::now());
-                Err(dropped())
-            },
-        )
+        let passed_at = || self.passed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        if idle_for < JUST_USED
+            && self.reset.is_empty()
+            && passed_at().is_some_and(|at| at.elapsed() < TRUST_TIME)
+        {
+            return Ok(true);
+        }
+        let checked = tokio::time::timeout(CHECK_TIMEOUT, is_writable_after(&self.reset, connection)).await;
+        *passed_at() = matches!(checked, Ok(Ok(true))).then(Instant::now);
+        checked.unwrap_or_else(|_| {
+            *silent_at() = Some(Instant::now());
+            Err(dropped())
+        })
     }
 }
 

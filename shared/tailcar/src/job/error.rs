@@ -202,12 +202,6 @@ fn is_from_pooler(refusal: &PgDatabaseError) -> bool {
     refusal.severity() == PgSeverity::Fatal && refusal.file().is_none() && !is_mistake && !names_mistake
 }
 
-/// Whether `error` or one of its causes was an obstacle: a lock, a deadlock, a serialization failure, or no connection. Such an
-/// error is not the fault of the job that met it, and should not cost that job an attempt.
-pub fn is_obstacle(error: &(dyn std::error::Error + 'static)) -> bool {
-    Obstacle::of(error).is_some()
-}
-
 /// Wraps an error for which a handler has asked to retry its job after `wait`. The attempt then counts whatever the error is, so
 /// this is never an [`Obstacle`].
 #[derive(Debug, thiserror::Error)]
@@ -333,9 +327,9 @@ mod tests {
     #[test]
     fn cause_that_only_was_in_the_way_is_found_below_other_errors() {
         let wrapped = Error::from(sqlx::Error::PoolTimedOut);
-        assert!(is_obstacle(&wrapped));
-        assert!(!is_obstacle(&Error::from(sqlx::Error::RowNotFound)));
-        assert!(!is_obstacle(&std::io::Error::other("somebody else's connection")));
+        assert!(Obstacle::of(&wrapped).is_some());
+        assert!(Obstacle::of(&Error::from(sqlx::Error::RowNotFound)).is_none());
+        assert!(Obstacle::of(&std::io::Error::other("somebody else's connection")).is_none());
     }
 
     #[test]

@@ -50,7 +50,7 @@ pub use cancel::{Cancellation, cancel};
 pub use conflict::{Conflict, Difference};
 pub use death::Death;
 pub use enqueue::{Enqueued, NewJob, PAYLOAD_BYTES_MAX, Part, enqueue, enqueue_one};
-pub use error::{Error, InvalidJob, is_obstacle};
+pub use error::{Error, InvalidJob};
 pub use identity::{EventId, Identity, JobId, event_id};
 pub use job_type::JobType;
 pub use limit::Limit;

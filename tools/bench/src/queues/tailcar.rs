@@ -25,13 +25,32 @@ use crate::meter::Meter;
 use crate::plan::BATCH;
 use crate::worker::{self, Setup, Standing};
 
+/// The statement that writes succeeded jobs, with these expressions for their ids, keys and payloads.
+macro_rules! history {
+    ($id:literal, $key:literal, $payload:literal) => {
+        concat!(
+            ", written as (
+                 insert into tailcar_outbox.job (job_id, job_key, job_type, destination, payload, created_at)
+                 select ", $id, ", ", $key, ", 'small', 'small', ", $payload, ", at from past
+                 returning job_id, created_at)
+             insert into tailcar_outbox.job_success (job_id, created_at, enqueued_at, finished_at, job_type, destination, attempt_count,
+                                                     max_attempts, deferred_count, requeue_count, redrive_generation, workflow_generation)
+             select job_id, created_at, created_at, created_at, 'small', 'small', 1, 8, 0, 0, 0, 0 from written"
+        )
+    };
+}
+
 pub const SEND: &str = "select tailcar_outbox.tailcar_enqueue_job('small', $1::jsonb, key => $2)";
 /// Ids are spread evenly like real ones, but come in order, so that each page of an index is written once.
-pub const SORTED_HISTORY: &str = "
-    insert into tailcar_outbox.job (job_id, job_type, destination, max_attempts, attempt_count, status, payload, finished_at)
-    select lpad(to_hex(n * 4294967296 / $3), 8, '0') || right(encode(sha256(key::bytea), 'hex'), 56),
-           'small', 'small', 8, 1, 'SUCCEEDED', '{}', at
-      from past";
+pub const SORTED_HISTORY: &str = history!(
+    "lpad(to_hex(n * 4294967296 / $3), 8, '0') || right(encode(sha256(key::bytea), 'hex'), 56)",
+    "null",
+    "'{}'"
+);
+pub const SCHEDULED: &str = "
+    select count(*)
+      from generate_series(1, 1000000) as n,
+           tailcar_outbox.tailcar_enqueue_job('small', run_at => now() + interval '1 day' + n * interval '1 second')";
 /// The time that an invocation has.
 pub const LONG: Duration = Duration::from_mins(10);
 /// Calls of the relay in flight, over all lanes.
@@ -97,7 +116,7 @@ impl<const HAS_KEYS: bool> Tailcar<HAS_KEYS> {
             ));
             row
         };
-        let write = "select outcome from tailcar_outbox.tailcar_write_jobs($1::text::json)";
+        let write = "select outcome from tailcar_outbox.tailcar_insert_jobs($1::text::json)";
         let rows = Value::from_iter(jobs.into_iter().map(row));
         sqlx::query(write).bind(rows.to_string()).execute(&self.service).await.unwrap();
     }
@@ -129,7 +148,8 @@ impl<const HAS_KEYS: bool> Tailcar<HAS_KEYS> {
 
     /// Invocations side by side. Their futures are not `Send`, so each has its own thread.
     async fn invoke(&self, handler: impl Handler + 'static, messages: Messages, batch: usize) {
-        let engine = Arc::new(Engine::with_own_pool(self.functions.clone(), NoRetries, handler, Limits::default()));
+        let engine =
+            Arc::new(Engine::with_own_pool(self.functions.clone(), NoRetries, handler, Limits::default()));
         let consumer = |_| {
             let (engine, messages, runtime) = (engine.clone(), messages.clone(), Handle::current());
             let invocations = async move || {
@@ -164,8 +184,8 @@ pub fn keyed(job: Small) -> JobRequest {
 impl<const HAS_KEYS: bool> Queue for Tailcar<HAS_KEYS> {
     const NAME: &'static str = if HAS_KEYS { "Tailcar" } else { "Tailcar without keys" };
     const OPEN: &'static str = "
-        select (select count(*) from tailcar_outbox.job where destination = 'small' and finished_at is null)
-             + (select count(*) from tailcar_outbox.job where dead_reason is not null)";
+        select (select count(*) from tailcar_outbox.outbox where destination = 'small' and enqueued_at <= now())
+             + (select count(*) from tailcar_outbox.job_death)";
 
     async fn new(service: PgPool) -> Self {
         tailcar::migrate(&service).await.unwrap();
@@ -248,14 +268,13 @@ impl Transactional for Tailcar {
 impl<const HAS_KEYS: bool> Keeper for Tailcar<HAS_KEYS> {
     const TABLE: &'static str = "tailcar_outbox.job";
     const HISTORY: &'static str = if HAS_KEYS {
-        "insert into tailcar_outbox.job (job_id, job_key, job_type, destination, max_attempts, attempt_count, status, payload,
-                                         finished_at)
-         select encode(sha256(key::bytea), 'hex'), key, 'small', 'small', 8, 1, 'SUCCEEDED', payload, at from past"
+        history!("encode(sha256(key::bytea), 'hex')", "key", "payload")
     } else {
-        "insert into tailcar_outbox.job (job_id, job_type, destination, max_attempts, attempt_count, status, payload, finished_at)
-         select lpad(to_hex(floor(date_part('epoch', at) / 900)::bigint % 4096), 3, '0')
-                || substr(encode(sha256(key::bytea), 'hex'), 4), 'small', 'small', 8, 1, 'SUCCEEDED', payload, at
-           from past"
+        history!(
+            "lpad(to_hex(floor(date_part('epoch', at) / 900)::bigint % 4096), 3, '0') || substr(encode(sha256(key::bytea), 'hex'), 4)",
+            "null",
+            "payload"
+        )
     };
 
     /// With the relay's two statements, since the relay itself would read 500 events at a time.
