@@ -72,7 +72,7 @@ fn draw_cases(run: &impl Fn(&[Operation]) -> Result<Seen, String>) -> Result<See
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
     let steps = operations::case(setting("MODEL_STEPS", STEPS));
-    let met = RefCell::new(Seen::default());
+    let met = RefCell::new(run(&seldom::opening())?);
     let failed = TestRunner::new_with_rng(config, rng).run(&steps, |case| {
         let in_case = run(&case).map_err(TestCaseError::fail)?;
         met.borrow_mut().add(in_case);

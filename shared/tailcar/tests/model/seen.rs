@@ -91,7 +91,9 @@ impl Seen {
 
     /// What should have been reached but was not.
     pub fn missing(&self) -> Vec<String> {
-        let answers = Answer::ALL.map(|answer| format!("answer {answer:?}"));
+        // No wait here is so short that its message stays in the queue.
+        let answers = Answer::ALL.into_iter().filter(|answer| *answer != Answer::Early);
+        let answers = answers.map(|answer| format!("answer {answer:?}"));
         let wanted = WANTED.into_iter().map(str::to_owned).chain(answers);
         wanted.filter(|words| !self.0.iter().any(|outcome| outcome.contains(words.as_str()))).collect()
     }

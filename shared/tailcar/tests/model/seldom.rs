@@ -163,3 +163,15 @@ pub fn killed() -> Vec<Operation> {
     let slot = Slot::Frail;
     vec![DeleteJob(slot), Enqueue(slot), Forge(slot, 0), ClaimLast, Pass(4), Forge(slot, 0), ClaimLast]
 }
+
+/// A case that every run begins with, for what is too rare to be drawn reliably.
+pub fn opening() -> Vec<Operation> {
+    use Operation::{DeadLetter, Enqueue, Forge, Reschedule};
+    vec![
+        Enqueue(Slot::Stray),
+        Forge(Slot::Stray, 0),
+        DeadLetter(vec![0]),
+        Enqueue(Slot::Plain),
+        Reschedule(Slot::Plain, 2),
+    ]
+}

@@ -67,6 +67,8 @@ async fn healthy_lane_reads_three_buffers_an_event_at_most_beside_history_and_a_
 async fn lane_with_everything_in_back_off_reads_next_to_nothing(db: PgPool) {
     bad_weather(&db).await;
     let mut db = connection(&db).await;
+    // The first read also makes the plan, for which PostgreSQL opens every index.
+    read(&mut db, Cursor::START).await;
 
     let (batch, buffers) =
         buffers_of(&mut db, async |db| outbox::read_due(db, "broken", Cursor::START, BOUNDS).await.unwrap())

@@ -63,8 +63,9 @@ async fn plans_made_for_an_empty_outbox_hold_in_a_backlog(db: PgPool) {
     const BOUNDS: Bounds = Bounds { events: 100, bytes: 1 << 20, body_bytes: 1 << 20 };
     execute(&db, "alter table job set (autovacuum_enabled = false); alter table outbox set (autovacuum_enabled = false)").await;
     succeed(&db, 15_000).await;
-    // As small as if it had never had a backlog.
+    // As small as a new outbox that has never had a backlog.
     execute(&db, "vacuum full outbox").await;
+    tailcar::migrate(&db).await.unwrap();
     vacuum(&db, &["job", "job_success", "outbox"]).await;
     let bytes =
         whole(&db, "select (pg_total_relation_size('job') + pg_total_relation_size('job_success')) / 15000")
