@@ -118,7 +118,7 @@ async fn only_the_first_of_a_simultaneous_copy_and_redrive_takes_effect(db: PgPo
 
         assert_eq!(later["result"]["changed"], json!([original]));
     }
-    assert_eq!(count(&db, "job where status = 'PENDING'").await, 2);
+    assert_eq!(count(&db, "outbox where status = 'PENDING'").await, 2);
 }
 
 #[testkit::test(OwnSchema)]

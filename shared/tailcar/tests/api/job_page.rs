@@ -4,7 +4,7 @@ use serde_json::json;
 use sqlx::PgPool;
 use tailcar::database::job_types::{Declaration, add_missing};
 use tailcar::{JobId, JobType, NewJob};
-use testkit::jobs::{DESTINATION, new_job, queued, redrive, row};
+use testkit::jobs::{DESTINATION, new_job, queued, row};
 
 use super::copy::copy;
 use super::privileged::submit;
@@ -94,18 +94,18 @@ async fn job_whose_handler_named_no_reason_has_its_error_as_the_headline(db: PgP
 
 #[testkit::test(OwnSchema)]
 async fn message_counts_as_sent_only_if_it_was_published_before_the_job_ran(db: PgPool) {
-    let id = dead(&db, "refused").await;
-    for is_redriven in [false, true] {
-        if is_redriven {
-            redrive(&db, &id).await;
-        }
-        // A relay publishes the event first, and a worker last.
-        for (published_at, is_sent) in [("now() - interval '1 minute'", true), ("now()", false)] {
-            execute(&db, &format!("update job_death set sent_at = {published_at}")).await;
+    let by_message = "tailcar_claim_new('news', array(select job_id from outbox), '1 h')";
+    let by_worker = "tailcar_exchange('news', '{}', '{}', '{}', '{}', '{}', 1, '1 h', true, null, 0)";
+    for (claim, is_sent) in [(by_message, true), (by_worker, false)] {
+        let id = testkit::jobs::queued_job(&db).await;
+        execute(
+            &db,
+            &format!("select tailcar_fail(job_id, claimed_by, 'permanent', 'refused') from {claim}"),
+        )
+        .await;
 
-            let (_, page) = get(&db, &format!("/pipeline/jobs/{id}")).await;
+        let (_, page) = get(&db, &format!("/pipeline/jobs/{id}")).await;
 
-            assert_eq!(page.contains("Sent to the queue"), is_sent, "{published_at}, {is_redriven}");
-        }
+        assert_eq!(page.contains("Sent to the queue"), is_sent, "{claim}");
     }
 }

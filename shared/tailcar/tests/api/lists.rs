@@ -160,6 +160,7 @@ async fn list_does_not_read_all_cancelled_jobs_when_the_planner_expects_few(db: 
     execute(&db, &format!("{cancel} '2'")).await;
     vacuum(&db, &JOB_TABLES).await;
     execute(&db, &format!("{cancel} '8'; {SUCCEED}")).await;
+    vacuum(&db, &["outbox", "job_success"]).await;
 
     let rows =
         rows_read(&db, async |db| assert_eq!(listed(db, "state=cancelled", "state").await.len(), 50)).await;

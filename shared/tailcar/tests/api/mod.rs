@@ -28,9 +28,9 @@ use serde_json::{Value, json};
 use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
 use tailcar::api::{Caller, actions, router, routes};
-use tailcar::attempt::give_back;
 use tailcar::job::JobStatus;
 use tailcar::{DeadReason, JobId};
+use testkit::give_back;
 use testkit::jobs::{claimed, end_lease, put_in_state, queued_job, redrive, state_of};
 use testkit::outbox::{buffers, fill, vacuum};
 

@@ -78,7 +78,8 @@ async fn search_stops_at_the_bound_that_it_states_and_a_key_s_beginning_goes_bey
 
     let rows = rows_read(&db, async |db| assert_eq!(found(db, "ada").await, [""; 0])).await;
 
-    assert!(rows < 20_500, "{rows}");
+    // Each job that is searched has a request and a state.
+    assert!(rows < 2 * 20_250, "{rows}");
     assert!(get(&db, "/pipeline/jobs?contains=ada").await.1.contains("Finished jobs were searched back to"));
     assert_eq!(found(&db, "old:a").await, ["succeeded"]);
 }

@@ -178,7 +178,8 @@ mod long {
             page = get(db, "/pipeline/jobs?contains=bob&before=2026-03-02").await.1;
         })
         .await;
-        assert!(rows < 20_500, "{rows}");
+        // Each job that is searched has a request and a state.
+        assert!(rows < 2 * 20_250, "{rows}");
         for words in
             ["so far.", "2026-03-01 18:26:40 UTC", "?contains=bob&amp;before=2026-03-01T18%3A26%3A40Z"]
         {

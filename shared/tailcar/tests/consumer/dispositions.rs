@@ -92,7 +92,9 @@ async fn held_message_comes_back_when_the_lease_ends(db: PgPool) {
 async fn message_whose_job_stays_locked_comes_back_later_each_time(db: PgPool) {
     let id = queued_job(&db).await;
     let mut completing = db.begin().await.unwrap();
-    let _ = finish::complete(&mut *completing, &[&claimed(&db, &id).await.claim]).await.unwrap();
+    let claim = claimed(&db, &id).await.claim;
+    testkit::jobs::end_lease(&db, &id).await;
+    let _ = finish::complete(&mut *completing, &[&claim]).await.unwrap();
     let bench = Bench::new(&db, &[]).await;
 
     for (receives, seconds) in [(1, 1), (2, 2), (6, 32)] {

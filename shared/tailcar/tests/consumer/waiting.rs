@@ -51,17 +51,14 @@ async fn wait_of_over_a_minute_is_spent_in_the_outbox_and_a_shorter_one_in_the_q
 }
 
 #[testkit::test(OwnSchema)]
-async fn message_is_kept_if_its_event_could_not_be_renewed(db: PgPool) {
+async fn message_is_kept_until_its_job_can_be_given_another(db: PgPool) {
     let job = jobs(&db, 1, 8).await;
     let mut relay = db.begin().await.unwrap();
     sqlx::query(SENT).execute(&mut *relay).await.unwrap();
     let consumer =
         Consumer::new(&db, |_| ready(Err(Failure::later(Some(Duration::from_hours(1)), "not yet"))));
 
-    for _first_and_early in 0..2 {
-        assert_eq!(consumer.consume(&job, MINUTE).await.unwrap(), 1);
-        assert!(consumer.visibility_of(&job[0]) > Some(3_000));
-    }
+    assert_eq!((consumer.consume(&job, MINUTE).await.unwrap(), consumer.calls()), (1, 0));
     relay.commit().await.unwrap();
 
     assert_eq!(consumer.consume(&job, MINUTE).await.unwrap(), 0);

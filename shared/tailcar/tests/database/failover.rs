@@ -1,14 +1,20 @@
 //! The pool replaces connections that cannot write, at no cost to those that can.
 
+use std::time::Duration;
+
 use sqlx::PgPool;
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions, PgSslMode};
 use tailcar::database::pool;
 use testkit::network::Network;
+use tokio::time::sleep;
 
 use crate::database::fixtures::{execute, texts};
 
 const WRITE: &str = "insert into lane (destination) values ('mail')";
 const BACKEND: &str = "select pg_backend_pid()::text";
+
+/// The pool does not check a connection that it has only just got back.
+const PAUSE: Duration = Duration::from_millis(150);
 
 fn function_pool(db: &PgPool) -> PgPool {
     pool::lazy((*db.connect_options()).clone(), 1)
@@ -23,6 +29,7 @@ async fn first_statement_after_a_read_only_spell_can_write(db: PgPool) {
     let error = sqlx::query(WRITE).execute(&function).await.unwrap_err();
     assert_eq!(error.as_database_error().unwrap().code().unwrap(), "25006");
     assert_eq!(texts(&function, "select count(*)::text from lane").await, ["0"]);
+    sleep(PAUSE).await;
 
     execute(&admin, &format!("{alter} reset default_transaction_read_only")).await;
     execute(&function, WRITE).await;
@@ -35,10 +42,12 @@ async fn connection_is_kept_until_it_turns_read_only_or_dies(db: PgPool) {
     assert_eq!(texts(&function, BACKEND).await, first);
 
     execute(&function, "set default_transaction_read_only = on").await;
+    sleep(PAUSE).await;
     let second = texts(&function, BACKEND).await;
     assert_ne!(second, first);
 
     execute(&db, &format!("select pg_terminate_backend({}, 60000)", second[0])).await;
+    sleep(PAUSE).await;
     execute(&function, WRITE).await;
 }
 
@@ -57,6 +66,7 @@ async fn round_trips(db: &PgPool, pool: impl FnOnce(PgConnectOptions) -> PgPool)
     let pool = pool(network.options.clone().ssl_mode(PgSslMode::Disable));
     for _ in 0..10 {
         execute(&pool, "select 1").await;
+        sleep(PAUSE).await;
     }
     // The pool pings a connection that comes back, in the background. This waits for that.
     let _held = pool.acquire().await.unwrap();

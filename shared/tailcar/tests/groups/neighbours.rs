@@ -7,8 +7,8 @@ use sqlx::{PgPool, Postgres, Transaction};
 use tailcar::Limit;
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::claim_new_first;
-use tailcar::attempt::give_back;
 use tailcar::relay::admission::admit;
+use testkit::give_back;
 
 use crate::groups::outbox::{HOUR, NONE, Outbox, SYNC, job, jobs};
 

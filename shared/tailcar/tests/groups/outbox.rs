@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgPool, Postgres, Transaction};
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Answered, Claim, JobRef, claim_suspect};
-use tailcar::attempt::{finish, give_back};
+use tailcar::attempt::finish;
 use tailcar::database::Declarations;
 use tailcar::database::limits::Declaration;
 use tailcar::job::limit::Limits;
@@ -17,6 +17,7 @@ use tailcar::relay::admission::{self, Admission};
 use tailcar::relay::outbox::{self, Bounds, Cursor, Event};
 use tailcar::repair::operator::order::{Order, Selection};
 use tailcar::{DeadReason, JobId, JobRequest, JobType, Limit, Payload};
+use testkit::give_back;
 
 pub const SYNC: &str = "sync";
 pub const HOUR: Duration = Duration::from_hours(1);

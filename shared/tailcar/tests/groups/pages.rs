@@ -5,9 +5,9 @@ use axum::http::Request;
 use chrono::Utc;
 use serde_json::Value;
 use sqlx::PgPool;
-use tailcar::attempt::give_back;
 use tailcar::monitor::gauges;
 use tailcar::{Limit, Payload};
+use testkit::give_back;
 use tower::ServiceExt;
 
 use crate::groups::outbox::{HOUR, Outbox, Sync, job};

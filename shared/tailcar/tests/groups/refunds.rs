@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::attempt::answer::Answer;
-use tailcar::attempt::give_back;
 use tailcar::{Limit, Payload};
+use testkit::give_back;
 
 use crate::groups::outbox::{HOUR, Index, NONE, Outbox, jobs};
 

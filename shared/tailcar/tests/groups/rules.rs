@@ -5,8 +5,8 @@ use std::time::Duration;
 use chrono::Utc;
 use sqlx::PgPool;
 use tailcar::attempt::answer::Answer;
-use tailcar::attempt::give_back;
 use tailcar::{Failure, Job, Limit, Payload, Pipeline};
+use testkit::give_back;
 
 use crate::groups::outbox::{HOUR, Index, NONE, Outbox, Sync, job};
 

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use chrono::Utc;
 use sqlx::PgPool;
-use tailcar::attempt::give_back;
 use tailcar::relay::admission::admit_unroutable;
 use tailcar::repair::dead_letter::decide::decide;
 use tailcar::repair::operator::lane::{self, LaneOrder};
@@ -12,6 +11,7 @@ use tailcar::repair::operator::order::{Filter, Order, Selection};
 use tailcar::repair::operator::{dismiss::dismiss, redrive::redrive, run_now::run_now};
 use tailcar::repair::{janitor, reconciler};
 use tailcar::{Backoff, Limit, Payload};
+use testkit::give_back;
 
 use crate::groups::outbox::{HOUR, Index, NONE, Outbox, SYNC, job, order};
 

@@ -22,7 +22,7 @@ const WRITES: [(&str, &str); 6] = [
     ("writer", "select tailcar_outbox.tailcar_enqueue_job('ping', key => 'a')"),
     ("writer", "select tailcar_outbox.tailcar_cancel_job('ping', 'a')"),
     ("writer", "select tailcar_outbox.tailcar_publish('audit', 'hello')"),
-    ("consumer", "update tailcar_outbox.outbox set status = status"),
+    ("consumer", "select tailcar_outbox.tailcar_complete('{}', '{}', '{}')"),
     ("consumer", "update tailcar_outbox.artifact set state = state"),
     ("collector", "update tailcar_outbox.collection_window set generation = generation"),
 ];

@@ -58,13 +58,10 @@ async fn every_write_that_may_share_a_transaction_passes_the_fence(db: PgPool) {
                                 ('pong', 'ping', 1, null, '1 s', '1 s', '{}', 'b', now(), null);
                          select tailcar_outbox.tailcar_enqueue_job('ping');
                          delete from passage;
+                         set local search_path = tailcar_outbox;
                          select tailcar_record_death(outbox, 'NO', null) from outbox";
         execute(&db, ping_dies).await;
-        assert_eq!(
-            whole(&db, "select count(*) from passage").await,
-            2,
-            "the death and its failure job's event"
-        );
+        assert_eq!(whole(&db, "select count(*) from passage").await, 2, "the death and its failure job");
     }
 }
 

@@ -34,7 +34,9 @@ async fn every_job_keeps_its_state(db: PgPool) {
 
         assert!(!before.is_empty(), "{release}");
         assert_eq!(of("tailcar_outbox.jobs").await, before, "{release}");
-        assert_eq!(inconsistencies(&db).await, [""; 0], "{release}");
+        let mut in_schema = db.begin_with("begin; set local search_path = tailcar_outbox").await.unwrap();
+        assert_eq!(inconsistencies(&mut *in_schema).await, [""; 0], "{release}");
+        in_schema.rollback().await.unwrap();
         empty(&db).await;
     }
 }
@@ -98,11 +100,7 @@ async fn user_with_only_table_grants_can_still_enqueue_and_a_reader_still_cannot
     migrate(db).await.unwrap();
 
     execute(&shop, ENQUEUE).await;
-    execute(
-        &shop,
-        r#"select tailcar_outbox.tailcar_enqueue('[{"job_type": "mail"}, {"job_type": "mail"}]')"#,
-    )
-    .await;
+    tailcar::enqueue_all(&mut shop.acquire().await.unwrap(), [Ping.key("a"), Ping.key("b")]).await.unwrap();
     enqueue(&shop).await.unwrap();
     refusal(&report, ENQUEUE).await;
     assert_eq!(whole(db, "select count(*) from tailcar_outbox.outbox").await, 5);

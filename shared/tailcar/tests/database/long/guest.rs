@@ -141,8 +141,9 @@ async fn installations_on_one_server_cannot_reach_each_other_even_if_one_is_a_co
     for home in ["production", "staging"] {
         let janitor = server.login(&format!("tailcar_{home}_janitor_login"));
         for database in ["production", "staging", "Staging"] {
-            let deleted =
-                sqlx::query("delete from tailcar_outbox.job").execute(&on(&janitor, database)).await;
+            let deleted = sqlx::query("select tailcar_outbox.tailcar_remove_jobs('0', 1)")
+                .execute(&on(&janitor, database))
+                .await;
             assert_eq!(deleted.is_ok(), home == database, "{home} in {database}: {deleted:?}");
         }
     }

@@ -23,6 +23,7 @@ async fn permissions(db: &PgPool) -> BTreeSet<String> {
           from (select relname::text, relnamespace, relacl from pg_class
                 union all
                 select relname || '.' || attname, relnamespace, attacl from pg_attribute join pg_class on oid = attrelid
+                 where not attisdropped
                 union all
                 select oid::regprocedure::text, pronamespace, coalesce(proacl, acldefault('f', proowner)) from pg_proc
                 union all

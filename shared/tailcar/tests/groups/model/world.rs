@@ -7,7 +7,7 @@ use fastrand::Rng;
 use sqlx::{PgPool, Postgres, Transaction};
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Claim, JobRef, claim_new_first, claim_suspect};
-use tailcar::attempt::{finish, give_back};
+use tailcar::attempt::finish;
 use tailcar::job::Message;
 use tailcar::relay::admission;
 use tailcar::relay::outbox::{self, EventKey};
@@ -16,6 +16,7 @@ use tailcar::repair::operator::lane::{self, LaneOrder};
 use tailcar::repair::operator::{dismiss::dismiss, redrive::redrive, run_now::run_now};
 use tailcar::repair::{janitor, reconciler};
 use tailcar::{Backoff, DeadReason, JobId, Payload};
+use testkit::give_back;
 
 use super::judge::{Judge, Rules, Turns};
 use crate::groups::outbox::{HOUR, Index, Outbox, SYNC, Sync, order};

@@ -131,11 +131,13 @@ mod needs_session {
         enqueue("later", 8).await;
 
         service.until_called(5).await;
+        let stopped = "select (job_key, attempt_count, next_attempt_at > started_at + interval '4 s')
+                         from tailcar_job_detail, server where blocked_count > 0";
+        let stopped = text(&db, stopped).await;
         service.answer();
         until_true(&db, ALL_DONE).await;
         worker.stop().await;
-        let stopped = "select (job_key, attempt_count, next_attempt_at > started_at + interval '4 s') from tailcar_job_detail, server where blocked_count > 0";
-        assert_eq!((text(&db, stopped).await.as_str(), service.calls()), ("(hangs,1,t)", 5));
+        assert_eq!((stopped.as_str(), service.calls()), ("(hangs,1,t)", 5));
     }
 
     #[testkit::test(OwnSchema)]

@@ -50,6 +50,9 @@ async fn sequence_that_is_behind_is_raised_by_migrating(db: PgPool) {
     let worker = Running::spawn(Service::quick().worker(&db));
     add(&db, Call {}, 3).await;
     until_true(&db, ALL_DONE).await;
+    // Only an unfinished job has a number.
+    execute(&db, "select tailcar_enqueue_job('call', destination => 'calls', run_at => now() + '1 day')")
+        .await;
     execute(&db, "select setval('tailcar_order_seq', 1, false)").await;
 
     let problem = expect_problem(&db, &["A sequence is behind its rows"]).await;

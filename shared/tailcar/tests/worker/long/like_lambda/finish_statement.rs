@@ -22,7 +22,7 @@ const REPEATABLE_READ: &str = "begin isolation level repeatable read";
 const OUTCOMES: &str = "
     select string_agg(distinct format('%s, attempts %s, rows %s', coalesce(dead_reason, status), attempt_count,
                                       (select count(*) from effect where effect.job_id = job.job_id)), '; ')
-      from job";
+      from jobs as job";
 const DONE_AT_ONCE: &str = "SUCCEEDED, attempts 1, rows 1";
 
 #[derive(Clone, Serialize, Deserialize)]
