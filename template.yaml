@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 29b4a46c08523205
+      SchemaHash: db9204bb9885d9a3
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -21,21 +21,14 @@ begin
         delete from tailcar_admission where admitted_at = '-infinity';
         return null;
     end if;
-    with succeeded as (
-        delete from job_success
-         where ctid = any(array(select (select ctid from job_success where (created_at, job_id) = (deleted.created_at, deleted.job_id))
-                                  from deleted))
-        returning job_id
-    )
-    select array(select job_id from deleted except select job_id from succeeded) into job_ids;
-    -- The outbox comes first, since a job can die or succeed meanwhile.
+    job_ids := array(select job_id from deleted);
+    -- The outbox comes first, since a job can succeed or die meanwhile.
     delete from outbox where job_id = any(job_ids);
     delete from job_success
      where ctid = any(array(select (select ctid from job_success where (created_at, job_id) = (deleted.created_at, deleted.job_id))
-                              from deleted
-                             where job_id in (select unnest(job_ids))));
+                              from deleted));
     delete from job_death where job_id = any(job_ids);
-    delete from job_failure where job_id = any(array(select job_id from deleted));
+    delete from job_failure where job_id = any(job_ids);
     delete from job_artifact where job_id = any(array(select job_id from deleted where artifact_key is not null));
     delete from integration_event where event_id = any(array(select job_id from deleted where job_type = 'tailcar-event'));
     return null;

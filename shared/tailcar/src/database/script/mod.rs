@@ -5,7 +5,8 @@
 //!
 //! 1. `owner.sql` finds the outbox and its owner.
 //! 2. `upgrade.sql` takes the owner's role, and changes the tables, functions and triggers, in that order.
-//! 3. The other parts restore what a dump or a move can lose: Citus's fence, roles, permissions and the sequences' values.
+//! 3. The other parts restore what a dump or a move can lose: Citus's fence, roles, permissions, the sequences' values and the
+//!    size of the table `outbox`.
 
 use sqlx::migrate::Migration;
 
@@ -72,6 +73,7 @@ impl Script {
             self.parts.extend([role.to_owned(), roles.clone()]);
         }
         self.parts.extend([run(include_str!("other_roles.sql")), include_str!("sequences.sql").to_owned()]);
+        self.parts.push(include_str!("padding.sql").to_owned());
         self = self.permit();
         self.parts.push(format!(
             "if former_schema <> 'tailcar_outbox'::regnamespace then\n{AS_CALLER}\n{moved_roles}end if;"

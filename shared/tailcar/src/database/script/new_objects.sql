@@ -35,16 +35,25 @@ for renewal in
 loop
     execute renewal;
 end loop;
+-- Up to 0.1.6, Tailcar's roles, including those that all databases shared, wrote these tables themselves. They now call functions
+-- for most of that, and get back later what they still need.
+for renewal in
+    select format('revoke all on job, integration_event, job_failure, lane from %I', rolname)
+      from pg_roles
+     where 'outbox'::regclass <> all(existing)
+       and rolname in (select unnest(array[tailcar_role(component), 'tailcar_' || component]) from unnest(components) as component)
+loop
+    execute renewal;
+end loop;
 -- Up to 0.1.6, all of a job was in the table job, and a user could be given permissions on that in place of Tailcar's roles.
 for renewal in
     with granted as (
         select distinct grantee::regrole, privilege_type, is_whole
           from (select relacl, true from pg_class where oid = 'job'::regclass
                 union all
-                select attacl, false from pg_attribute where attrelid = 'job'::regclass) as lists (acl, is_whole)
+                select attacl, false from pg_attribute where attrelid = 'job'::regclass and not attisdropped) as lists (acl, is_whole)
          cross join aclexplode(acl)
          where 'outbox'::regclass <> all(existing) and grantee not in (0, outbox_owner)
-           and pg_get_userbyid(grantee) not in (select tailcar_role(unnest(components)))
     )
     select format('grant %s on outbox, job_success, job_death, job_artifact, jobs, tailcar_job_detail, tailcar_messages to %s',
                   privilege_type, grantee)
@@ -61,6 +70,8 @@ for renewal in
                                     tailcar_revive}'
                when 'DELETE' then '{tailcar_remove_jobs}'::name[]
            end)
+     -- Permission to update one column, such as last_error, must not become permission to claim and complete jobs.
+     where is_whole or privilege_type = 'INSERT'
 loop
     execute renewal;
 end loop;
