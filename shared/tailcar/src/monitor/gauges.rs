@@ -212,14 +212,21 @@ pub async fn new_events(db: impl PgExecutor<'_>) -> Result<Vec<NewEvents>, Error
     let rows = sqlx::query!(
         r#"
         -- gauges::new_events
+        --
+        -- Each table is read by itself. If the statistics say that both are empty, the planner would sort their union.
         with recursive place (destination) as (
-            (select destination from tailcar_outbox.tailcar_messages where is_unsent order by 1 limit 1)
+            select '' collate "C"
             union all
-            select (select destination
-                      from tailcar_outbox.tailcar_messages
-                     where is_unsent and destination > place.destination
-                     order by 1
-                     limit 1)
+            select least((select destination
+                            from tailcar_outbox.tailcar_messages
+                           where is_job and is_unsent and destination > place.destination
+                           order by 1
+                           limit 1),
+                         (select destination
+                            from tailcar_outbox.tailcar_messages
+                           where not is_job and is_unsent and destination > place.destination
+                           order by 1
+                           limit 1))
               from place
              where place.destination is not null
         )
@@ -228,8 +235,18 @@ pub async fn new_events(db: impl PgExecutor<'_>) -> Result<Vec<NewEvents>, Error
                (extract(epoch from now() - min(due_since) filter (where not is_job)) * 1000)::bigint as for_others_ms
           from place
          cross join lateral (select due_since, is_job, send_at, send_round, send_error
-                               from tailcar_outbox.tailcar_messages
-                              where is_unsent and destination = place.destination and (held_until > now()) is not true
+                               from ((select due_since, is_job, send_at, sequence, send_round, send_error
+                                        from tailcar_outbox.tailcar_messages
+                                       where is_job and is_unsent and destination = place.destination
+                                         and (held_until > now()) is not true
+                                       order by send_at, sequence
+                                       limit (select $1::bigint))
+                                     union all
+                                     (select due_since, is_job, send_at, sequence, send_round, send_error
+                                        from tailcar_outbox.tailcar_messages
+                                       where not is_job and is_unsent and destination = place.destination
+                                       order by send_at, sequence
+                                       limit (select $1::bigint))) as unsent
                               order by send_at, sequence
                               limit (select $1::bigint)) as first
          where due_since <= now() and (send_at <= now() or send_round = 0 or send_error is not null)

@@ -72,14 +72,21 @@ pub async fn find_unroutable(
     let rows = sqlx::query!(
         r#"
         -- burial::find_unroutable
+        --
+        -- Each table is searched by itself. If the statistics say that both are empty, the planner would sort their union.
         with recursive named (destination) as (
-            (select destination from tailcar_outbox.tailcar_messages where is_unsent order by destination limit 1)
+            select '' collate "C"
             union all
-            select (select destination
-                      from tailcar_outbox.tailcar_messages
-                     where is_unsent and destination > named.destination
-                     order by destination
-                     limit 1)
+            select least((select destination
+                            from tailcar_outbox.tailcar_messages
+                           where is_job and is_unsent and destination > named.destination
+                           order by destination
+                           limit 1),
+                         (select destination
+                            from tailcar_outbox.tailcar_messages
+                           where not is_job and is_unsent and destination > named.destination
+                           order by destination
+                           limit 1))
               from named
              where named.destination is not null
         )

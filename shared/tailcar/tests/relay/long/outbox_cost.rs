@@ -122,6 +122,26 @@ async fn mark_reads_no_backlog_under_the_statistics_of_an_idle_outbox(db: PgPool
     assert!(buffers <= 30 * 100, "{buffers} buffers to mark 100 events");
 }
 
+#[testkit::test(OwnSchema)]
+async fn search_for_unknown_destinations_reads_no_backlog_under_the_statistics_of_an_empty_outbox(
+    db: PgPool,
+) {
+    execute(&db, "alter table outbox set (autovacuum_enabled = false)").await;
+    fill(&db, "news", "history", 5_000, "{}").await.unwrap();
+    testkit::jobs::succeed_where(&db, "true").await;
+    vacuum(&db, &["outbox", "integration_event"]).await;
+    fill(&db, "news", "backlog", 10_000, "{}").await.unwrap();
+    let configured = ["news".to_owned()];
+
+    let find = async |db: &mut PgConnection| {
+        burial::find_unroutable(db, &configured, Duration::ZERO, 100).await.unwrap()
+    };
+    let (found, buffers) = buffers_of(&mut *connection(&db).await, find).await.unwrap();
+
+    assert!(found.is_empty());
+    assert!(buffers <= 50, "{buffers} buffers beside 10,000 unsent jobs");
+}
+
 /// The session keeps the plans that it made while there were hardly any jobs.
 #[testkit::test(OwnSchema)]
 async fn new_job_reads_no_other_jobs_after_the_table_has_grown(db: PgPool) {
