@@ -11,6 +11,13 @@ use uuid::Uuid;
 
 use super::{Layout, execute, server};
 
+/// TRUNCATE takes away the pages that the migrator has given the outbox, and plans depend on them.
+const PAD_OUTBOX: &str = concat!(
+    "do $$ begin if to_regclass('outbox') is not null then\n",
+    include_str!("../../../tailcar/src/database/script/padding.sql"),
+    "end if; end $$"
+);
+
 pub struct Database {
     pub(super) layout: Layout,
     name: String,
@@ -78,6 +85,7 @@ async fn empty_if_unchanged(db: &PgPool, before: &str) -> Option<String> {
     // If the query fails, the test has changed something too, such as the database's statement timeout.
     fingerprint(&mut connection).await.ok().filter(|now| now == before)?;
     sqlx::raw_sql(include_str!("empty.sql")).execute(&mut *connection).await.unwrap();
+    sqlx::raw_sql(PAD_OUTBOX).execute(&mut *connection).await.unwrap();
     Some(fingerprint(&mut connection).await.unwrap())
 }
 
