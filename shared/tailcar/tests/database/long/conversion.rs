@@ -27,8 +27,9 @@ async fn every_job_keeps_its_state(db: PgPool) {
     };
     for release in [FIRST, WITH_WORKERS, LAST, "57924a00-ledger", "57924a00-market"] {
         restore(&db, release).await;
-        execute(&db, "update job set lease_until = now() where lease_until > now()").await;
-        let before = of("job").await;
+        let job = &texts(&db, "select schemaname || '.job' from pg_tables where tablename = 'job'").await[0];
+        execute(&db, &format!("update {job} set lease_until = now() where lease_until > now()")).await;
+        let before = of(job).await;
 
         migrate(&db).await.unwrap();
 
