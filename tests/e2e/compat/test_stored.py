@@ -5,6 +5,7 @@ Its owner migrates it, and is no superuser.
 
 import json
 import os
+import re
 import subprocess
 
 import pytest
@@ -22,7 +23,7 @@ CHANGES = {
     *("job.keeps_workflow", "job.workflow_generation", "job.last_ending", "job_failure.has_ended", "tailcar_schedule.expressions"),
     *("tailcar_job_type.replaced", "tailcar_job_type.failure_digest", "tailcar_job_type.held_digest"),
     *("tailcar_limit.replaced", "tailcar_limit.held_digest"),
-    *("tailcar_runner.retention", "tailcar_retention"),
+    *("tailcar_runner.retention", "tailcar_retention", "lane.expedited_until", "lane.expedited_sequence"),
     *("tailcar_limit.applied_until", "tailcar_limit.applied_id", "tailcar_turn.group_name", "tailcar_turn.changed_by"),
 }
 """The tables and columns that a migration changes or drops on purpose. The tests of that migration say how."""
@@ -39,6 +40,8 @@ MESSAGE_COLUMNS = {
 JOBS = """
 select to_json(job), to_json(outbox), tailcar_message(1, job.job_type, job_id, job.redrive_generation)::json
   from tailcar_job_detail as job left join outbox using (job_id)"""
+GRANTED_ANEW = re.compile(r"\w+ (job|job_failure|lane)\b")
+"""Tailcar's roles keep only those permissions on these tables that a new installation gives them."""
 MILLION_JOBS = """
 set session_replication_role = replica;
 insert into job (job_id, job_type, destination, payload, status, attempt_count, max_attempts, finished_at)
@@ -87,6 +90,7 @@ def assert_same_jobs(server, before):
             continue
         assert (message, job["ordering_key"]) == (json.loads(event["body"]), event["ordering_key"])
         if outbox:
+            event["return_count"] = event.get("return_count") or 0
             kept = event.keys() & MESSAGE_COLUMNS
             assert {name: outbox[MESSAGE_COLUMNS[name]] for name in kept} == {name: event[name] for name in kept}
             send_at = event["next_attempt_at"] if event["status"] == "NEW" and not job["is_parked"] else None
@@ -124,7 +128,11 @@ def test_stored_database_gets_todays_definitions_and_keeps_its_rows_and_permissi
     (now_allowed, possible), memberships = snapshot.permissions(server), sql.execute(server, MEMBERSHIPS)
     for role, before in allowed.items():
         needed = set().union(*(permissions[each] for member, each in memberships if member == role))
-        assert now_allowed[role] ^ ((before | needed) & possible) == set(), role
+        kept = {each for each in before if role == "service" or not GRANTED_ANEW.match(each)}
+        # A function's callers stay when its parameters change.
+        functions = tuple(each[: each.index("(") + 1] for each in before if each.startswith("execute"))
+        kept |= {each for each in possible if each.startswith(functions)}
+        assert now_allowed[role] ^ ((kept | needed) & possible) == set(), role
     assert json.loads(tailcar(server, "status"))["causes"]
     for job in {job["status"]: job for job in rows["job"] if job["job_type"] != "explain"}.values():
         shown = json.loads(tailcar(server, "show", job["job_id"]))["job"]

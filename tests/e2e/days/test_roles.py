@@ -14,7 +14,7 @@ OUTAGE = """
     select tailcar_enqueue_job('call', destination => 'paused', max_age => '1 min');
     select tailcar_enqueue_in_group('acme', 'call', destination => 'paused');
     select tailcar_fail(job_id, claimed_by, 'transient', 'no route', '1 hour')
-      from tailcar_claim_new('work', array(select job_id from outbox where destination = 'work' limit 1), '1 min');
+      from tailcar_claim_new_jobs('work', array(select job_id from outbox where destination = 'work' limit 1), '1 min');
     update job_failure set failed_at = now() - interval '9 min';
     update outbox set enqueued_at = now() - interval '10 min';
     update outbox set sent_at = now(), send_at = null where destination = 'work';

@@ -32,7 +32,7 @@ SIX_MINUTES_PASS = """
     update tailcar_outbox.job_death set enqueued_at = enqueued_at - interval '6 min', finished_at = finished_at - interval '6 min';
     update tailcar_outbox.tailcar_turn set admitted_at = admitted_at - interval '6 min'"""
 START_ONE = """
-    select tailcar_outbox.tailcar_claim_new('receipts', array[min(job_id)], '15 min')
+    select tailcar_outbox.tailcar_claim_new_jobs('receipts', array[min(job_id)], '15 min')
       from tailcar_outbox.outbox where not is_parked"""
 FINISH = "select tailcar_outbox.tailcar_finish_alone(job_id, claimed_by) from tailcar_outbox.outbox where status = 'CLAIMED'"
 PAUSE = "update tailcar_outbox.lane set pause_count = 1, paused_until = now() + '1 hour', paused_by = 'ada'"

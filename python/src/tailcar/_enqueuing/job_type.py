@@ -113,17 +113,19 @@ class JobType(Generic[P]):
         ignore_conflict: bool = False,
     ) -> JobRequest:
         """Prepares a job for `enqueue_all`, without writing it. The arguments are those of `enqueue`."""
+        text, unset_fields = self._codec.encode(payload)
         return JobRequest(
             self.name,
             self.destination,
             self._max_attempts if self._states_attempts else None,
             self._max_age,
-            *self._codec.encode(payload),
+            text,
             None if key is None else _new_key(key),
             None if group is None else group_name(group),
             None if run_at is None else _aware(run_at),
             ignore_conflict,
             _trace.current(),
+            unset_fields,
         )
 
     def cancel(self, db: object, key: str) -> Cancellation:

@@ -50,12 +50,12 @@ class JobRequest:
     _max_attempts: int | None
     _max_age: int | None
     _payload: str
-    _unset_fields: str | None
     _key: str | None
     _group: str | None
     _run_at: datetime | None
     _ignores_conflict: bool
     _trace_header: str | None = None
+    _unset_fields: str | None = None
 
     def _parameters(self) -> dict[str, object]:
         return {
