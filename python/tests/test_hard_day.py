@@ -195,7 +195,7 @@ def with_sqlalchemy():
 
 
 def with_psycopg():
-    return recipe("python.md", "db: psycopg.Connection").replace("where id", "where user_id")
+    return recipe("python.md", "account set cents").replace("where id", "where user_id")
 
 
 # Each recipe's source, and whether its bonus enqueues a mail.
