@@ -80,7 +80,7 @@ async fn locked_job_holds_up_its_group_only_if_that_runs_in_order(db: PgPool) {
         for (rule, meanwhile) in [(Limit::concurrency(1), &["a2", "a3"][..]), (Limit::in_order(), &[])] {
             outbox.execute("delete from job").await;
             outbox.limit(&[rule]).await;
-            outbox.enqueue([job("a1").run_at(Utc::now() + wait), job("a2"), job("a3")]).await;
+            outbox.enqueue(vec![job("a1").run_at(Utc::now() + wait), job("a2"), job("a3")]).await;
             outbox.elapse(61).await;
             let writer = cancelling(&outbox, "a1").await;
 

@@ -90,7 +90,7 @@ impl Outbox {
     }
 
     pub async fn enqueue(&self, jobs: impl IntoIterator<Item = JobRequest>) {
-        Box::pin(tailcar::enqueue_all(&mut self.db.acquire().await.unwrap(), jobs)).await.unwrap();
+        tailcar::enqueue_all(&mut self.db.acquire().await.unwrap(), jobs).await.unwrap();
     }
 
     /// Admits until nothing is left to do at once.

@@ -90,7 +90,7 @@ async fn job_that_is_not_due_holds_and_merges_nothing(db: PgPool) {
         let [before, now, after] = [1, 2, 3].map(|number| format!("{group}{number}"));
         outbox.limit(&[rule]).await;
         outbox
-            .enqueue([
+            .enqueue(vec![
                 job(&before).run_at(Utc::now() + HOUR),
                 job(&now),
                 job(&after).run_at(Utc::now() + 2 * HOUR),
