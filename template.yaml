@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: db9204bb9885d9a3
+      SchemaHash: 5da004d1b41119f8
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -119,7 +119,8 @@ create table job_artifact (
 create view converted as
 select job.*, case when group_name <> '' or death is not null then group_name when group_name = '' then '(no group)' end as turn_group,
        event.sequence, event.status as event_status, event.next_attempt_at as send_at, event.published_at, event.send_round,
-       event.attempt_count as send_failures, event.last_error as send_error, event.return_count, event.ordering_key
+       event.attempt_count as send_failures, event.last_error as send_error, event.return_count,
+       case when job_type <> 'tailcar-event' then event.ordering_key end as ordering_key
   from job
   left join outbox_event as event on (event.job_id, event.redrive_generation) = (job.job_id, job.redrive_generation);
 

@@ -86,8 +86,10 @@ async fn same_request_is_known_and_the_next_revision_is_a_new_run(db: PgPool) {
     assert_eq!(states(&kit).await, ["STARTED", "FAILED"]);
     assert_eq!(kit.count("select count(distinct run) from document").await, 2);
     assert_eq!(
-        kit.count("select count(*) from tailcar_outbox.integration_event where destination = 'document-archive'")
-            .await,
+        kit.count(
+            "select count(*) from tailcar_outbox.integration_event where destination = 'document-archive'"
+        )
+        .await,
         2
     );
 }

@@ -201,8 +201,10 @@ impl<H: Handler> HandlerKit<H> {
     }
 
     async fn row(&self, job: &JobId) -> Value {
-        let row = sqlx::query_scalar("select to_jsonb(job) from tailcar_outbox.tailcar_job_detail as job where job_id = $1")
-            .bind(job.as_str());
+        let row = sqlx::query_scalar(
+            "select to_jsonb(job) from tailcar_outbox.tailcar_job_detail as job where job_id = $1",
+        )
+        .bind(job.as_str());
         row.fetch_optional(&self.db).await.unwrap().unwrap_or_else(|| panic!("there is no job {job}"))
     }
 

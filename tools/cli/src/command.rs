@@ -189,7 +189,7 @@ async fn run(Arguments { stack, account, database, json, table, command }: Argum
         }
         Command::Migrate { print: true, .. } => output::write(tailcar::migration_sql())?,
         Command::Migrate { unattended, .. } => {
-            Database::from_environment(&account).await?.migrate(unattended).await?
+            Database::from_environment(&account).await?.migrate(unattended).await?;
         }
         Command::Completions { shell } => {
             let mut script = Vec::new();

@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn each_kind_of_loss_and_of_repetition_breaks_the_verdict() {
         type Break = fn(&mut Evidence);
-        let broken: [(&str, Break); 12] = [
+        let broken: [(&str, Break); 13] = [
             ("wrong cause", |evidence| evidence.causes = (2, 1)),
             ("unfinished job", |evidence| (evidence.balance.unfinished, evidence.balance.succeeded) = (1, 7)),
             ("job with two states", |evidence| evidence.balance.misplaced += 1),

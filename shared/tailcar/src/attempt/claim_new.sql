@@ -6,4 +6,4 @@ select answer as "answer!", ceil(extract(epoch from wait) * 1000)::bigint as wai
        deferred_count, enqueued_at, (date_part('epoch', now() - enqueued_at) * 1000)::bigint as age_ms, last_ending, last_error,
        dead_reason, payload::text, unset_fields::text, job_key, group_name, trace_header, artifact_key, artifact_offset,
        artifact_length, dataset, window_start, window_generation, death::text
-  from tailcar_outbox.tailcar_claim_new($1, $2, $3)
+  from tailcar_outbox.tailcar_claim_new_jobs($1, $2, $3)

@@ -48,7 +48,7 @@ pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Er
         -- roles::lacking
         select tailcar_outbox.tailcar_role(component) as "role!"
           from (values
-               ('consumer', has_function_privilege('tailcar_outbox.tailcar_claim_new(text, text[], interval)',
+               ('consumer', has_function_privilege('tailcar_outbox.tailcar_claim_new_jobs(text, text[], interval)',
                                                    'execute')
                             and has_table_privilege('tailcar_outbox.job_failure', 'select')
                             and has_table_privilege('tailcar_outbox.tailcar_worker', 'insert')),

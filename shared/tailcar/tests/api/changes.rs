@@ -93,7 +93,7 @@ async fn ticks_that_pile_up_behind_a_limit_are_advised_to_keep_only_the_latest(d
          values ('mail', 1, false, '', 'infinity', 'infinity')",
         "select tailcar_enqueue_in_group('digest', 'mail', key => 'cron:' || n) from generate_series(1, 5) as n",
         "select tailcar_admit('mail')",
-        "select tailcar_claim_new('mail', array(select job_id from job), '1 h')",
+        "select tailcar_claim_new_jobs('mail', array(select job_id from job), '1 h')",
         "update outbox set enqueued_at = now() - interval '20 min'",
     ] {
         execute(&db, statement).await;
@@ -113,7 +113,7 @@ async fn worker_is_named_only_while_it_has_nearly_all_failures_even_if_others_fi
             "select tailcar_enqueue_job('mail') from generate_series(1, {jobs});
              set local tailcar.ran_on = '{host} (process 7)';
              select tailcar_fail(job_id, claimed_by, 'transient', 'no route', '1 h')
-               from tailcar_claim_new('mail', array(select job_id from job), '1 h');
+               from tailcar_claim_new_jobs('mail', array(select job_id from job), '1 h');
              {SUCCEED}"
         );
         execute(&db, &fail).await;

@@ -8,9 +8,9 @@ use serde_json::json;
 use sqlx::PgPool;
 use tailcar::attempt::claim::{Claim, JobRef, claim_batch};
 use tailcar::attempt::finish::complete;
+use tailcar::{DeadReason, Identity, JobId, JobType, NewJob, enqueue};
 use testkit::give_back::ClaimEnd;
 use testkit::give_back::bury;
-use tailcar::{DeadReason, Identity, JobId, JobType, NewJob, enqueue};
 use testkit::windows::{first_minute, opened};
 
 const NEWS: JobType = JobType::new("news");

@@ -64,7 +64,7 @@ for renewal in
       from granted
       join pg_proc on pronamespace = 'tailcar_outbox'::regnamespace and proname = any(case privilege_type
                when 'INSERT' then '{tailcar_write_job_as_owner, tailcar_insert_jobs_as_owner}'
-               when 'UPDATE' then '{tailcar_claim_job, tailcar_claim_new, tailcar_exchange, tailcar_complete, tailcar_complete_or_fail,
+               when 'UPDATE' then '{tailcar_claim_job, tailcar_claim_new_jobs, tailcar_exchange, tailcar_complete, tailcar_complete_or_fail,
                                     tailcar_complete_unlocked, tailcar_end_attempt, tailcar_end_claims, tailcar_park_if_barred,
                                     tailcar_store_messages, tailcar_due_messages, tailcar_mark_published, tailcar_postpone,
                                     tailcar_revive}'

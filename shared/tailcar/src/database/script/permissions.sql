@@ -114,7 +114,7 @@ on_functions (name, callers) as (values
     ('tailcar_fail', '{consumer}'),
     ('tailcar_enqueue_in_group', '{writer, collector, inbox, consumer}'),
     ('tailcar_claim_job', '{consumer}'),
-    ('tailcar_claim_new', '{consumer}'),
+    ('tailcar_claim_new_jobs', '{consumer}'),
     ('tailcar_exchange', '{consumer}'),
     ('tailcar_complete', '{consumer}'),
     ('tailcar_complete_or_fail', '{consumer}'),

@@ -74,7 +74,7 @@ async fn job_without_a_group_or_a_limit_touches_no_table_of_groups(db: PgPool) {
         let id = crate::groups::outbox::job("1").enqueue(db).await.unwrap().id;
         let life = "set constraints all immediate;
                     select tailcar_complete(array[job_id], array[claimed_by], null)
-                      from tailcar_claim_new('sync', array(select job_id from job), '1 minute')";
+                      from tailcar_claim_new_jobs('sync', array(select job_id from job), '1 minute')";
         sqlx::raw_sql(life).execute(&mut *db).await.unwrap();
         tailcar::job_state(db, &id).await.unwrap()
     };

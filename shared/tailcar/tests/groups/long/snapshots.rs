@@ -25,7 +25,7 @@ const RUN_ADMITTED: &str = "
          where destination = 'sync' and send_at between $1 and now()
     )
     select cardinality(tailcar_complete(array_agg(job_id), array_agg(claimed_by), null))
-      from due, tailcar_claim_new('sync', job_ids, '1 hour')";
+      from due, tailcar_claim_new_jobs('sync', job_ids, '1 hour')";
 
 /// Takes `jobs` jobs to their end, `batch` at a time. Returns the buffers that their admissions and polls have read.
 async fn work(db: &mut PgConnection, jobs: i32, batch: i32) -> i64 {

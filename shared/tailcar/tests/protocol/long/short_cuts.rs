@@ -105,7 +105,8 @@ async fn plans_that_were_made_for_an_empty_table_read_no_other_jobs(db: PgPool) 
         let run = buffers_in(&mut session, &["job", "outbox"], async |db| {
             enqueue_one(db, &job).await.unwrap();
             assert_eq!(enqueue_one(db, &job).await.unwrap(), Enqueued::Known);
-            let claim_new = "select from tailcar_outbox.tailcar_claim_new('other', array[$1], '1 minute')";
+            let claim_new =
+                "select from tailcar_outbox.tailcar_claim_new_jobs('other', array[$1], '1 minute')";
             sqlx::query(claim_new).bind(job.id().as_str()).execute(&mut *db).await.unwrap();
         });
         let enqueuing = run.await.unwrap().1;

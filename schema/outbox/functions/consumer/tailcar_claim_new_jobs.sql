@@ -1,5 +1,5 @@
 -- Claims those jobs of a batch of messages that tailcar_claim_rows can. The caller passes all others to tailcar_claim_job.
-CREATE OR REPLACE FUNCTION tailcar_claim_new(queue text, job_ids text[], lease interval)
+CREATE OR REPLACE FUNCTION tailcar_claim_new_jobs(queue text, job_ids text[], lease interval)
  RETURNS SETOF tailcar_answer
  LANGUAGE plpgsql
  SECURITY DEFINER
