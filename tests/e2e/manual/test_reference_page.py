@@ -19,7 +19,7 @@ LIMITS = {
     "a batch's run time, by default": ("template.yaml", r"# >>> times\s+ConsumerTimeout: "),
     "a payload": (f"{BASE}/job", "PAYLOAD_BYTES_MAX"),
     "a payload as PostgreSQL writes it": ("schema/outbox/functions/common", r"octet_length\(written\) <= "),
-    "the searchable part of a key": ("schema", r"left\(coalesce\(key, identity ->> 'key'\), "),
+    "the searchable part of a key": ("schema", r"left\(key, "),
     "a group's name": (f"{BASE}/job/limit.rs", "NAME_MAX"),
     "the period of a rate, or the times of `latest`": (f"{BASE}/job/limit.rs", r"TIME_MAX: Duration = Duration::from_hours\("),
     "a stored error": (f"{BASE}/job", "ERROR_TEXT_MAX"),
@@ -85,7 +85,7 @@ class ReferencePage(unittest.TestCase):
         written = strings(code(BASE, MARKET), after=r"permanent\(") | strings(code(f"{BASE}/handler/failure.rs"))
         written |= strings(code(f"{BASE}/job/state.rs").split("impl DeadReason")[1])
         written |= strings(code(f"{BASE}/relay/classify.rs", f"{BASE}/job/bad_write.rs"), after="&str =")
-        written |= set(re.findall(f"dead_reason = '({WORD})'", code(BASE, "schema")))
+        written |= set(re.findall(rf"(?:dead_reason = |tailcar_record_death\(\w+, )'({WORD})'", code(BASE, "schema")))
         python = code(*PROJECT.glob("python/src/tailcar/**/*.py"))
         written |= set(re.findall(f'(?:Permanent\\(|TASK_FAILED = .*)"({WORD})"', python))
         self.assertEqual(documented("Dead reasons"), written)
