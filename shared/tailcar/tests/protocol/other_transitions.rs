@@ -47,14 +47,14 @@ impl Move {
     async fn prepare(self, db: &PgPool, id: &JobId) {
         match self {
             Self::Expire => {
-                run(db, "update outbox set max_age = interval '1 hour' where job_id = $1", id).await
+                run(db, "update outbox set max_age = interval '1 hour' where job_id = $1", id).await;
             }
             Self::Exhaust => {
                 run(db, "update outbox set attempt_count = max_attempts where job_id = $1", id).await;
             }
             Self::Requeue => publish(db, id).await,
             Self::Refuse => {
-                run(db, "update outbox set send_at = now(), sent_at = null where job_id = $1", id).await
+                run(db, "update outbox set send_at = now(), sent_at = null where job_id = $1", id).await;
             }
             Self::Redrive | Self::Dismiss => {}
         }
