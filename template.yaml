@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 5da004d1b41119f8
+      SchemaHash: 8fb0c8ce44ad09ff
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -3,12 +3,31 @@
 
 do $$
 declare
-    running constant bigint := (select count(*) from job where finished_at is null and lease_until > clock_timestamp());
+    running constant text := (select string_agg(distinct destination, ', ') from job
+                               where finished_at is null and lease_until > clock_timestamp());
+    -- PostgreSQL would keep most of these. A view would then lose its rows, and a trigger would fail every enqueue.
+    dependents constant text := (
+        select string_agg(distinct object, ', ')
+          from (select pg_describe_object('pg_class'::regclass, ev_class, 0), refobjid
+                  from pg_rewrite
+                  join pg_depend on (classid, objid, refclassid) = (pg_rewrite.tableoid, pg_rewrite.oid, 'pg_class'::regclass)
+                 union all
+                select pg_describe_object(pg_trigger.tableoid, pg_trigger.oid, 0), tgrelid
+                  from pg_trigger
+                  join pg_proc on pg_proc.oid = tgfoid
+                 where not tgisinternal and not starts_with(proname, 'tailcar_')
+               ) as dependent (object, its_table)
+         where its_table in ('job'::regclass, 'outbox_event'::regclass));
 begin
-    if running > 0 then
+    if dependents is not null then
+        raise object_not_in_prerequisite_state using message = format(
+            'the upgrade to 0.2 moves the jobs'' states out of the tables job and outbox_event, which these objects of yours use: %s. '
+            'Drop them, and migrate again. Afterwards, read the states from the view tailcar_outbox.jobs', dependents);
+    end if;
+    if running is not null then
         raise object_in_use using message = format(
-            'the upgrade to 0.2 needs a short stop, but %s jobs are running. Pause their destinations, wait until they have ended '
-            'or their leases have run out, and migrate again', running);
+            'the upgrade to 0.2 needs a short stop, but jobs are running in: %s. Pause those destinations, wait until the jobs have '
+            'ended or their leases have run out, and migrate again', running);
     end if;
     if current_setting('tailcar.long_upgrade', true) is distinct from 'on' and exists (select from job offset 1000000) then
         raise object_not_in_prerequisite_state using message =
@@ -217,6 +236,22 @@ alter table job_artifact
     add constraint job_artifact_pkey primary key (job_id),
     add constraint job_artifact_fkey foreign key (artifact_key, artifact_state) references artifact (key, state);
 create index job_artifact_by_key on job_artifact (artifact_key);
+
+-- Earlier releases described the old layout in comments on these tables.
+do $$
+declare
+    described record;
+begin
+    for described in
+        select (pg_identify_object(classoid, objoid, objsubid)).identity, case objsubid when 0 then 'table' else 'column' end as kind
+          from pg_description
+         where classoid = 'pg_class'::regclass and objoid in ('job'::regclass, 'integration_event'::regclass)
+           and not exists (select from pg_attribute where (attrelid, attnum) = (objoid, objsubid) and attisdropped)
+    loop
+        execute format('comment on %s %s is null', described.kind, described.identity);
+    end loop;
+end
+$$;
 
 alter table lane drop expedited_until, drop expedited_sequence, add paused_at timestamptz;
 alter table tailcar_retention drop trimmed_until;

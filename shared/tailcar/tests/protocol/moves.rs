@@ -79,7 +79,9 @@ impl Move {
         match self {
             // A completion gives up if it meets a lock.
             Self::Complete => {
-                drop(finish::complete(session, &[claim]).await.map_err(|error| assert!(error.is_transient())));
+                drop(
+                    finish::complete(session, &[claim]).await.map_err(|error| assert!(error.is_transient())),
+                );
             }
             Self::Die => {
                 let _ = give_back::bury(session, claim, &DeadReason::Handler("LATE"), "why").await.unwrap();

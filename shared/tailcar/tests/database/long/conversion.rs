@@ -55,7 +55,7 @@ async fn upgrade_refuses_while_a_lease_is_live_and_changes_nothing(db: PgPool) {
 
     let refusals = [format!("{:?}", migrate(&db).await.unwrap_err()), refusal(&db, &migration_sql()).await];
 
-    assert!(refusals.iter().all(|said| said.contains("needs a short stop")), "{refusals:?}");
+    assert!(refusals.iter().all(|said| said.contains("jobs are running in: mail.")), "{refusals:?}");
     assert_eq!(texts(&db, VERSIONS).await, before);
     execute(&db, "update tailcar_outbox.job set lease_until = now()").await;
     migrate(&db).await.unwrap();
@@ -63,6 +63,26 @@ async fn upgrade_refuses_while_a_lease_is_live_and_changes_nothing(db: PgPool) {
                    from tailcar_outbox.job,
                         tailcar_outbox.tailcar_claim('mail', tailcar_outbox.tailcar_message(1, 'mail', job.job_id, 0), '1 hour')";
     assert_eq!(texts(&db, claim).await, ["RUN2"]);
+}
+
+#[testkit::test(Empty)]
+async fn upgrade_names_every_view_and_trigger_that_it_would_break(db: PgPool) {
+    restore_schema(&db, LAST).await;
+    let own = "create view backlog as select event_id from tailcar_outbox.outbox_event;
+               create view states as select status from tailcar_outbox.job;
+               create function watch() returns trigger language plpgsql as 'begin return new.status; end';
+               create trigger watch after update on tailcar_outbox.job for each row execute function watch()";
+    execute(&db, own).await;
+    let before = texts(&db, VERSIONS).await;
+
+    let said = format!("{:?}", migrate(&db).await.unwrap_err());
+
+    assert!(said.contains("trigger watch on table job, view public.backlog, view public.states."), "{said}");
+    assert_eq!(texts(&db, VERSIONS).await, before);
+    execute(&db, "drop view backlog, states; drop function watch cascade").await;
+    migrate(&db).await.unwrap();
+    let described = "select count(*) from pg_description where objoid = 'tailcar_outbox.job'::regclass";
+    assert_eq!(whole(&db, described).await, 0);
 }
 
 #[testkit::test(Empty)]
