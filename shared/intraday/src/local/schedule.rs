@@ -253,7 +253,7 @@ mod tests {
 
         Schedule::new(&market.config().datasets[0]).tick(&market.collector, at(30)).await.unwrap();
 
-        let first = "select job_type from tailcar_outbox.job order by enqueued_at limit 1";
+        let first = "select job_type from tailcar_outbox.jobs order by enqueued_at limit 1";
         assert_eq!(sqlx::query_scalar::<_, String>(first).fetch_one(&db).await.unwrap(), "news");
     }
 

@@ -131,7 +131,7 @@ async fn job_that_is_visible_before_its_row_is_applied_once_if_its_handler_answe
     let wait_and_recover = async {
         until(
             db,
-            "bool_and(status = 'SUCCEEDED' or last_error ~ 'not visible') is true from tailcar_outbox.job",
+            "bool_and(status = 'SUCCEEDED' or last_error ~ 'not visible') is true from tailcar_outbox.jobs",
         )
         .await;
         assert_eq!(Counts::read(&cluster, &[COORDINATOR]).await, Counts { jobs: 2, ..Counts::each_once(1) });
