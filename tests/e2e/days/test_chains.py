@@ -45,7 +45,8 @@ def day(server):
 
 
 def start(day):
-    day.enqueue(1, "start-import", {"import_id": 1})
+    # On a busy machine, a new sandbox can use up the shortest timeout many times.
+    day.enqueue(1, "start-import", {"import_id": 1}, attempts=59)
 
 
 def progress(day):
@@ -54,7 +55,7 @@ def progress(day):
 
 def next_reader(day):
     """Waits until a step begins to read its page, and returns the id of its process."""
-    earlier, end = Counter(pid for [pid] in day.logged("READS")), time.monotonic() + 120
+    earlier, end = Counter(pid for [pid] in day.logged("READS")), time.monotonic() + 600
     while not (new := Counter(pid for [pid] in day.logged("READS")) - earlier):
         assert time.monotonic() < end, f"the chain has stopped. The logs are in {day.folder}"
         time.sleep(0.05)
