@@ -110,7 +110,7 @@ def test_migrate_passes_behind_a_pooler_only_if_the_outbox_is_current(manage, ou
     with pooler.in_front_of(outbox.url) as url:
         assert "Applying shop.0001_initial" in manage("migrate", DATABASE_URL=url)
 
-        outbox.db.execute("update tailcar_outbox._sqlx_migrations set success = false where version = 3")
+        outbox.db.execute("update tailcar_outbox._sqlx_migrations set success = false where version = 112")
         assert "failed to migrate the outbox" in manage("migrate", DATABASE_URL=url, status=1)
 
 
