@@ -218,6 +218,10 @@ bench-cost: ## Count a stack's calls, log bytes and metrics, and compare their c
 bench-growth: ## Time receiving, and then pages, repair, retention and gauges with millions of jobs (BENCH_JOBS, BENCH_FINISHED for the sizes)
 	$(TOOL) run -- cargo bench --profile dev --bench receive --bench growth
 
+.PHONY: bench-schedules
+bench-schedules: ## Time a worker with 100,000 stored schedules that are due at once, beside other jobs
+	$(TOOL) run -- cargo bench --profile dev --bench schedules
+
 .PHONY: measure-functions
 measure-functions: ## Measure the size, start-up time and memory of each built function (BUILT=folder)
 	$(TOOL) bootstraps $(or $(BUILT),.aws-sam/build)

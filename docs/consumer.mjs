@@ -124,7 +124,7 @@ function meaning({ kind, wait, reason, code, where }) {
   if (code === "TC002") return { kind: "permanent", reason: "TRANSACTION_ENDED" };
   if (code !== "23505" && code !== "22023") return;
   if (/^.*tailcar_publish\(/.test(where)) return { kind: "permanent", reason: "BAD_EVENT" };
-  if (/^.*tailcar_(enqueue|try_enqueue|write_)/.test(where)) {
+  if (/^.*tailcar_(enqueue|try_enqueue|write_|set_schedule)/.test(where)) {
     return { kind: "permanent", reason: code === "23505" ? "JOB_CONFLICT" : "BAD_PAYLOAD" };
   }
 }

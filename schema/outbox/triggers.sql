@@ -26,6 +26,18 @@ create constraint trigger job_leaves_line after update of dead_reason, dismissed
     for each row when (old.turn_group is not null)
     execute function tailcar_line_up();
 
+-- A change of a stored schedule counts from its commit.
+
+create constraint trigger schedule_set after insert or update of version on tailcar_stored_schedule
+    deferrable initially deferred
+    for each row when (new.due_at is null)
+    execute function tailcar_commit_schedule();
+
+create constraint trigger schedule_removed after delete on tailcar_stored_schedule
+    deferrable initially deferred
+    for each row when (old.ends_at = 'infinity')
+    execute function tailcar_commit_schedule();
+
 -- These do what foreign keys with `on delete cascade` would, without a check in each insert.
 
 create trigger job_deleted after delete on job

@@ -62,6 +62,16 @@ async fn each_writer_wakes(servers: &Servers) -> Result<Finding> {
             finding.violate(format!("{function}: no wake-up, but {invoked:?}"));
         }
     }
+
+    subject::miss_stored_ticks(&world.db).await?;
+    let invoked = world
+        .start("reconciler", &environment("reconciler"))
+        .await?
+        .invoke(json!({}), FUNCTION_TIMEOUT)
+        .await;
+    if !invoked.was_killed() {
+        finding.violate(format!("the ticks of stored schedules: no wake-up, but {invoked:?}"));
+    }
     world.end().await?;
     Ok(finding)
 }

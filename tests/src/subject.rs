@@ -90,6 +90,20 @@ pub fn mail(number: u64) -> NewJob {
     NewJob::new(&MAIL, MAIL.identity().text("to", &number.to_string()), json!({}))
 }
 
+/// Leaves only the hourly stored schedules `edited` and `removed`, which have each missed two ticks, and one of an unknown type.
+pub async fn miss_stored_ticks(db: &PgPool) -> Result<()> {
+    let arrange = "
+        truncate job, subject_effect, tailcar_stored_schedule cascade;
+        insert into tailcar_job_type values ('subject', 'news', 3, null, '1 s', '1 s', '{}', '', now()) on conflict do nothing;
+        select tailcar_set_schedule(job_type, key, to_char(timezone('UTC', now() + interval '30 min'), 'MI * * * *'), 'UTC',
+                                    jsonb_build_object('name', key, 'number', 0, 'behave', 'succeed'))
+          from (values ('subject', 'edited'), ('subject', 'removed'), ('unknown', 'stray')) as schedules (job_type, key);
+        set constraints all immediate;
+        update tailcar_stored_schedule set enqueued_until = now() - interval '2 hours', due_at = now()";
+    sqlx::raw_sql(arrange).execute(db).await?;
+    Ok(())
+}
+
 pub async fn commit(db: &PgPool, jobs: &[NewJob]) -> Result<()> {
     let mut tx = db.begin().await?;
     enqueue(&mut tx, jobs).await?;

@@ -69,6 +69,7 @@ async fn produce(arguments: &[&str]) -> Result<(), Failed> {
         ["publish", name, destination] => producer::publish(db, name, destination).await,
         ["cancel", name] => producer::cancel(db, name).await,
         ["reschedule", name] => producer::reschedule(db, name).await,
+        ["edit-schedules"] => producer::edit_schedules(db).await,
         ["tick"] => producer::tick(db).await,
         ["commit-then-send", name] => producer::commit_then_send(db, &sqs, queue, name).await,
         ["send-then-commit", name] => producer::send_then_commit(db, &sqs, queue, name).await,

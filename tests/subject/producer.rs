@@ -57,6 +57,16 @@ pub async fn tick(db: &PgPool) -> Result<(), Failed> {
     Ok(periodic.enqueue(db, TimeDelta::zero()).await?)
 }
 
+/// Moves one stored schedule to another time zone and removes another, in one transaction.
+pub async fn edit_schedules(db: &PgPool) -> Result<(), Failed> {
+    let mut tx = db.begin().await?;
+    let schedule = Tick::get_schedule(&mut *tx, "edited").await?.ok_or("the schedule is missing")?;
+    schedule.payload.key("edited").schedule(&mut tx, &schedule.cron, "Asia/Tokyo").await?;
+    Tick::unschedule(&mut tx, "removed").await?;
+    tx.commit().fault_point("subject::commit").await?;
+    Ok(())
+}
+
 /// Baseline: commits the job, then sends. If it dies in between, the message is never sent.
 pub async fn commit_then_send(
     db: &PgPool,

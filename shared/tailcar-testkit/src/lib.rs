@@ -1,7 +1,8 @@
 //! Helpers for testing your Tailcar handlers, and the code that enqueues their jobs, on a real PostgreSQL.
 //!
 //! [`HandlerKit`] runs a handler in the real consumer; see [`handler`] for repeated deliveries and crashes. [`assert_enqueued`]
-//! checks that your code has enqueued a job, and [`published`] lists its events. [`first_attempt`] makes a job for a test without a database.
+//! checks that your code has enqueued a job, and [`published`] lists its events. [`fire_schedule`] fires a stored schedule's next
+//! tick. [`first_attempt`] makes a job for a test without a database.
 //!
 //! ```
 //! # use tailcar::{Failure, Job, JobType, Payload, external};
@@ -27,7 +28,9 @@ mod first_attempt;
 pub mod handler;
 mod number;
 mod queue;
+mod schedule;
 
 pub use enqueued::{assert_enqueued, declare, enqueued, install, published};
 pub use first_attempt::first_attempt;
 pub use handler::HandlerKit;
+pub use schedule::fire_schedule;

@@ -49,6 +49,7 @@
 //! | enqueue with another database driver | [`JobRequest::statement`], and [`wake()`] with `Profile=on-demand` |
 //! | run a job later, or periodically | [`JobRequest::run_at`], [`Pipeline::every`] |
 //! | limit, order or debounce the jobs of each customer | [`JobRequest::group`], [`Limit`] |
+//! | let each customer set a schedule | [`JobRequest::schedule`] |
 //! | cancel or reschedule a job, or look up its state | [`Payload::cancel`], [`Payload::reschedule`], [`Payload::state`] |
 //! | say whether and when to try again | [`JobType::retry_for`], [`Failure`] |
 //! | call another service and write rows in one job | [`prepare_and_apply`] |
@@ -62,7 +63,7 @@
 //!
 //! # Features
 //!
-//! An item that needs a feature names it. Without any feature, the crate only enqueues, cancels, looks up and publishes.
+//! An item that needs a feature names it. Without any feature, the crate only enqueues, cancels, looks up, publishes and stores schedules.
 //!
 //! | feature | on by default | adds |
 //! |---|---|---|
@@ -109,9 +110,10 @@ pub use job::identity::NotAJobId;
 pub use job::window;
 pub use job::{
     Backoff, Cancellation, Conflict, DeadReason, Death, Difference, Enqueued, EnqueuedJob, Error, EventId,
-    Identity, InvalidJob, JobId, JobRequest, JobState, JobStatus, JobType, Limit, NewEvent, NewJob,
-    PAYLOAD_BYTES_MAX, Part, Payload, Rescheduling, Statement, WindowRef, cancel, enqueue, enqueue_all,
-    enqueue_one, job_state, publish, publish_traced, reschedule, wake,
+    Identity, InvalidJob, InvalidSchedule, JobId, JobRequest, JobState, JobStatus, JobType, Limit, NewEvent,
+    NewJob, PAYLOAD_BYTES_MAX, Part, Payload, Rescheduling, ScheduleChange, Statement, StoredSchedule,
+    WindowRef, cancel, enqueue, enqueue_all, enqueue_one, job_state, publish, publish_traced, reschedule,
+    wake,
 };
 /// *(feature `lambda`)*
 #[cfg(feature = "lambda")]
@@ -153,7 +155,7 @@ pub mod job;
 #[cfg(feature = "_engine")]
 #[doc(hidden)]
 pub mod monitor;
-#[cfg(feature = "worker")]
+#[cfg(feature = "_engine")]
 #[doc(hidden)]
 pub mod periodic;
 #[cfg(feature = "pipeline")]

@@ -81,7 +81,8 @@ pub async fn relay(job_types: &[JobType]) -> Result<(), Failed> {
     crate::lambda::relay::serve(job_types, &BTreeSet::new(), |settings| settings).await
 }
 
-/// Runs the reconciler function, which finds jobs whose message was lost, and has the message sent again.
+/// Runs the reconciler function, which finds jobs whose message was lost, and has the message sent again. It also enqueues the
+/// ticks of stored schedules.
 pub async fn reconciler() -> Result<(), Failed> {
     functions::reconciler(async |_| Ok(())).await
 }

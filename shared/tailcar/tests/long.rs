@@ -70,8 +70,17 @@ mod repair {
     }
 }
 
-mod worker {
+mod schedules {
     mod fixtures;
+
+    mod long {
+        mod cost;
+        mod hosts;
+    }
+}
+
+mod worker {
+    pub mod fixtures;
     mod log;
 
     mod long {

@@ -13,4 +13,5 @@ mod protocol;
 mod receive;
 mod relay;
 mod repair;
+mod schedules;
 mod worker;

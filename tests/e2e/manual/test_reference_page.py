@@ -15,6 +15,7 @@ DEFINED_BY_OTHERS = {
 }
 """AWS, libpq and the operating system define these."""
 
+SCHEDULES = "schema/outbox/functions/schedules"
 LIMITS = {
     "a batch's run time, by default": ("template.yaml", r"# >>> times\s+ConsumerTimeout: "),
     "a payload": (f"{BASE}/job", "PAYLOAD_BYTES_MAX"),
@@ -22,6 +23,9 @@ LIMITS = {
     "the searchable part of a key": ("schema", r"left\(key, "),
     "a group's name": (f"{BASE}/job/limit.rs", "NAME_MAX"),
     "the period of a rate, or the times of `latest`": (f"{BASE}/job/limit.rs", r"TIME_MAX: Duration = Duration::from_hours\("),
+    "a stored schedule's key": (SCHEDULES, r"char_length\(key\) between 1 and "),
+    "its payload": (SCHEDULES, r"tailcar_payload_text\(payload\)\) <= "),
+    "its cron expression": (SCHEDULES, r"char_length\(cron\) > "),
     "a stored error": (f"{BASE}/job", "ERROR_TEXT_MAX"),
     "an integration event": ("schema/outbox/functions/api/tailcar_publish.sql", "when bytes > "),
     "its attributes": ("schema", "when count > "),

@@ -58,12 +58,14 @@ pub enum Case {
     Rescheduler,
     Scheduler,
     SchedulerWaking,
+    ScheduleEditor,
+    ReconcilerOfSchedules,
     RelayOnDemand,
     Receiver,
 }
 
 impl Case {
-    pub const ALL: [Self; 50] = [
+    pub const ALL: [Self; 52] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::Publisher,
@@ -112,6 +114,8 @@ impl Case {
         Self::Rescheduler,
         Self::Scheduler,
         Self::SchedulerWaking,
+        Self::ScheduleEditor,
+        Self::ReconcilerOfSchedules,
         Self::RelayOnDemand,
         Self::Receiver,
     ];
@@ -167,6 +171,8 @@ impl Case {
             Self::Rescheduler => "points: producer, rescheduling",
             Self::Scheduler => "points: periodic jobs",
             Self::SchedulerWaking => "points: periodic jobs, with a wake-up",
+            Self::ScheduleEditor => "points: producer, editing stored schedules",
+            Self::ReconcilerOfSchedules => "points: reconciler, stored schedules",
             Self::RelayOnDemand => "points: relay, on demand",
         }
     }
@@ -180,7 +186,8 @@ impl Case {
             | Self::Canceller
             | Self::Rescheduler
             | Self::Scheduler
-            | Self::SchedulerWaking => "subject",
+            | Self::SchedulerWaking
+            | Self::ScheduleEditor => "subject",
             Self::Consumer
             | Self::ConsumerChaining
             | Self::ConsumerSharing
@@ -210,7 +217,7 @@ impl Case {
             Self::Price | Self::PriceReplacing | Self::PriceWithdrawing => "price-consumer",
             Self::Explain | Self::Notify => "explain-consumer",
             Self::DeadLetter => "dead-letter",
-            Self::Reconciler => "reconciler",
+            Self::Reconciler | Self::ReconcilerOfSchedules => "reconciler",
             Self::Redrive
             | Self::Dismiss
             | Self::Cancel
@@ -261,6 +268,7 @@ impl Case {
         match passage.split('.').next() {
             Some("transaction::chain") => self == Self::ConsumerChaining,
             Some("lease::renew") => self == Self::RelayRenewing,
+            _ if self == Self::ReconcilerOfSchedules => passage.starts_with("stored::"),
             _ if self.is_on_demand() => {
                 passage.starts_with("duty::") || passage.starts_with("sqs::send_wake_up")
             }
@@ -306,6 +314,16 @@ impl Case {
                 "select count(*) from tailcar_schedule, generate_series(0, 2) as back \
                   where date_trunc('minute', enqueued_until) - back * interval '1 min' \
                         not in (select substr(job_key, 6)::timestamptz from jobs where status = 'SUCCEEDED')",
+            ),
+            // Each of two schedules has missed two ticks, and a third cannot fire.
+            Self::ReconcilerOfSchedules => Some(
+                "select abs(count(*) - 4) + count(*) filter (where status <> 'SUCCEEDED') \
+                        + (select abs(count(*) - 2) + abs(count(error) - 1) from tailcar_stored_schedule) from jobs",
+            ),
+            // The next tick of each was enqueued in advance too.
+            Self::ScheduleEditor => Some(
+                "select abs(count(*) - 6) + abs(count(*) filter (where dead_reason = 'CANCELLED') - 2) \
+                        + (select count(*) from tailcar_schedule_detail where job_type = 'subject' and zone = 'UTC') from jobs",
             ),
             _ => None,
         }

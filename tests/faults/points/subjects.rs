@@ -177,6 +177,7 @@ impl<'a> Subjects<'a> {
             Case::Canceller => vec!["cancel", name.as_str()],
             Case::Rescheduler => vec!["reschedule", name.as_str()],
             Case::Scheduler | Case::SchedulerWaking => vec!["tick"],
+            Case::ScheduleEditor => vec!["edit-schedules"],
             _ => vec!["enqueue", name.as_str(), "succeed", "2"],
         };
         let status = self.world.run_subject(&arguments, environment).await?;
@@ -258,6 +259,7 @@ impl<'a> Subjects<'a> {
                 let mut sandbox = self.world.start("receiver", &self.environment(&Blow::Watch)).await?;
                 self.work(functions, &mut sandbox).await.map(drop)
             }
+            Case::ReconcilerOfSchedules => functions.invoke("reconciler", json!({})).await.map(drop),
             // The world's own operator has the default setting, and would refuse.
             Case::Delete | Case::Copy if !answered => {
                 let mut sandbox = self.world.start("operator", &self.environment(&Blow::Watch)).await?;

@@ -83,7 +83,8 @@ begin
         -- A periodic job's scheduled time is stored only in its key, which has the form cron:<time>#<number>. The
         -- copy's key keeps that form, so that every release can read the time from it. The number normally says which
         -- of the type's schedules the job is from, so copies count from a million, where they cannot clash with one.
-        key := coalesce(substring(original.job_key from '^(cron:[0-9-]{10}T[0-9:]{8}Z)(?:#[0-9]+)?$') || '#' || (1000000 + preview),
+        key := coalesce(substring(original.job_key from '^(cron:[0-9-]{10}T[0-9:]{8}Z)(?:#[0-9]+(?::.+)?)?$')
+                            || '#' || (1000000 + preview),
                         concat_ws(':', left(original.job_key, 230), 'copy-' || preview));
         copy_id := tailcar_id_of_key(original.job_type, key);
         if tailcar_write_job_as_owner(

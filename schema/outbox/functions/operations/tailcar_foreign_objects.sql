@@ -25,8 +25,8 @@ AS $function$
                'quarantined_message', 'tailcar_admission', 'tailcar_backlog', 'tailcar_bookmark', 'tailcar_fence',
                'tailcar_group_bookmark', 'tailcar_group_look', 'tailcar_group_note', 'tailcar_hold', 'tailcar_host',
                'tailcar_job_type', 'tailcar_limit', 'tailcar_received_queue', 'tailcar_retention', 'tailcar_runner',
-               'tailcar_schedule', 'tailcar_start_failure', 'tailcar_throughput', 'tailcar_turn', 'tailcar_type_throughput',
-               'tailcar_wake_up', 'tailcar_worker', 'tailcar_worker_destination')
+               'tailcar_schedule', 'tailcar_start_failure', 'tailcar_stored_schedule', 'tailcar_throughput', 'tailcar_turn',
+               'tailcar_type_throughput', 'tailcar_wake_up', 'tailcar_worker', 'tailcar_worker_destination')
        -- A column's sequence moves with its table, and a part of an extension with the extension.
        and not exists (select from pg_catalog.pg_depend as part
                         where (part.classid, part.objid, part.objsubid) = (member.classid, member.objid, 0)

@@ -10,7 +10,7 @@ use sqlx::error::DatabaseError;
 use sqlx::migrate::MigrateError;
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 
-use super::{Conflict, JobId, bad_write};
+use super::{Conflict, InvalidSchedule, JobId, bad_write};
 
 const NO_MIGRATION: &str = "none";
 
@@ -32,6 +32,9 @@ pub enum Error {
     /// Either the payload is not a JSON object, is longer than [`PAYLOAD_BYTES_MAX`](crate::job::PAYLOAD_BYTES_MAX) or would not
     /// reach its handler unchanged, or the job's key or the name of its group is invalid.
     Payload(InvalidJob),
+    /// The schedule is invalid, for example because a user has mistyped its cron expression or time zone. Nothing was written, and
+    /// the transaction can go on.
+    Schedule(InvalidSchedule),
     /// SQS would not accept the integration event, or its id was published before with other content. That is a bug of the
     /// caller, and nothing was written.
     Event(sqlx::Error),
@@ -68,6 +71,7 @@ impl fmt::Display for Error {
             Self::ArtifactReclaimed => f.write_str("the sweeper has reclaimed the artifact"),
             Self::Conflict(conflict) => fmt::Display::fmt(conflict, f),
             Self::Payload(InvalidJob { id, reason }) => write!(f, "cannot enqueue job {id}: {reason}"),
+            Self::Schedule(invalid) => f.write_str(&invalid.message),
             Self::Event(_) => f.write_str("cannot publish the event"),
             Self::Migration(_) => f.write_str("failed to apply migrations"),
             Self::SchemaTooOld { needed, there } => write!(
@@ -95,9 +99,11 @@ impl std::error::Error for Error {
             | Self::NoDatabase(_, source)
             | Self::Logins(source) => Some(source),
             Self::Migration(source) => Some(source),
-            Self::ArtifactReclaimed | Self::Conflict(_) | Self::Payload(_) | Self::SchemaTooOld { .. } => {
-                None
-            }
+            Self::ArtifactReclaimed
+            | Self::Conflict(_)
+            | Self::Payload(_)
+            | Self::Schedule(_)
+            | Self::SchemaTooOld { .. } => None,
         }
     }
 }
@@ -149,6 +155,7 @@ impl Error {
             Self::ArtifactReclaimed => true,
             Self::Conflict(_)
             | Self::Payload(_)
+            | Self::Schedule(_)
             | Self::Event(_)
             | Self::Migration(_)
             | Self::SchemaTooOld { .. }

@@ -2,7 +2,7 @@
 //!
 //! A service usually enqueues through `typed`, where a struct is the job's payload, and `enqueue` is the low-level way. In both
 //! cases `payload` validates the payload, and `write` inserts the job together with its outbox event. `cancel`, `reschedule` and
-//! `lookup` work on a job that exists already, and `publish` writes an integration event.
+//! `lookup` work on a job that exists already, `publish` writes an integration event, and `stored_schedule` a schedule.
 //!
 //! The `status` column of a job changes as follows:
 //!
@@ -37,6 +37,7 @@ pub(crate) mod payload;
 pub mod publish;
 mod reschedule;
 pub mod state;
+mod stored_schedule;
 pub(crate) mod tick;
 mod typed;
 pub(crate) mod values;
@@ -60,6 +61,7 @@ pub use payload::read as read_payload;
 pub use publish::{NewEvent, publish, publish_traced};
 pub use reschedule::{Rescheduling, reschedule};
 pub use state::{DeadReason, JobStatus};
+pub use stored_schedule::{InvalidSchedule, ScheduleChange, StoredSchedule};
 pub use typed::{EnqueuedJob, JobRequest, Payload, Statement, enqueue_all};
 pub use wake::wake;
 pub use window::WindowRef;

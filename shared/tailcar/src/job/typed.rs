@@ -12,6 +12,7 @@ use super::payload::{self, Refusal};
 use super::write::{Row, json, write};
 use super::{
     Cancellation, Conflict, Enqueued, Error, Identity, JobId, JobState, JobType, NewJob, Rescheduling,
+    ScheduleChange, StoredSchedule, stored_schedule,
 };
 
 /// The payload of a job type: the job's arguments, which must serialize to a JSON object of at most 1 MiB. Use a struct with named
@@ -105,6 +106,25 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Option<JobState>, Error>> + Send {
         let id = keyed::<Self>(key.as_ref()).job_id();
         async move { super::job_state(db, &id).await }
+    }
+
+    /// Removes the schedule of this type with `key`, provided that `tx` commits, and returns whether there was one. Its ticks up
+    /// to the commit still get their jobs. See [`JobRequest::schedule`].
+    fn unschedule(
+        tx: &mut PgConnection,
+        key: impl AsRef<str>,
+    ) -> impl Future<Output = Result<bool, Error>> + Send {
+        let key = key.as_ref().to_owned();
+        async move { stored_schedule::remove(tx, Self::TYPE.name, &key).await }
+    }
+
+    /// Returns the schedule of this type with `key`. See [`JobRequest::schedule`].
+    fn get_schedule<'c>(
+        db: impl PgExecutor<'c>,
+        key: impl AsRef<str>,
+    ) -> impl Future<Output = Result<Option<StoredSchedule<Self>>, Error>> + Send {
+        let key = key.as_ref().to_owned();
+        async move { stored_schedule::get(db, Self::TYPE.name, &key).await }
     }
 }
 
@@ -221,6 +241,60 @@ impl JobRequest {
     /// [`Error::SchemaTooOld`] or [`Error::Database`]. Roll the transaction back after any of them.
     pub async fn enqueue(self, tx: &mut PgConnection) -> Result<EnqueuedJob, Error> {
         Ok(enqueue_all(tx, [self]).await?.pop().ok_or(sqlx::Error::RowNotFound)?)
+    }
+
+    /// Stores a schedule that enqueues this job at each tick of `cron`, an expression of five fields, in the time zone `zone`. It
+    /// replaces any schedule with the same type and key, and counts from the commit of `tx`.
+    ///
+    /// ```
+    /// # use tailcar::{JobType, Payload};
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Report { customer: i64 }
+    /// # impl Payload for Report { const TYPE: JobType = JobType::new("report"); }
+    /// # async fn save_settings(tx: &mut sqlx::PgConnection) -> Result<(), tailcar::Error> {
+    /// Report { customer: 17 }.key("customer:17").schedule(tx, "0 9 * * MON", "Asia/Tokyo").await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// The jobs get the request's payload and group. Their destination and limits are those that the pipeline declares for the type
+    /// at each tick.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Schedule`] if `cron` or `zone` is invalid, or if the request has no key or has another option than a group.
+    /// Otherwise [`Error::Payload`], [`Error::SchemaTooOld`] or [`Error::Database`].
+    pub async fn schedule(
+        self,
+        tx: &mut PgConnection,
+        cron: &str,
+        zone: &str,
+    ) -> Result<ScheduleChange, Error> {
+        let NewJob { job_type, key, run_at, ordering_key, trace_header, artifact, window, .. } = &self.job;
+        // A key with a NUL is stored in a changed form, which does not give the request's id.
+        if key
+            .as_ref()
+            .is_none_or(|key| key.is_empty() || Identity::new(job_type).text("key", key).job_id() != self.id)
+        {
+            return Err(stored_schedule::invalid(
+                "key",
+                "a schedule needs a key, which cannot contain a NUL character",
+            ));
+        }
+        let options = [
+            ("run_at", run_at.is_some()),
+            ("tenant", ordering_key.is_some()),
+            ("trace_header", trace_header.is_some()),
+            ("artifact", artifact.is_some()),
+            ("window", window.is_some()),
+            ("ignore_conflict", self.ignores_conflict),
+        ];
+        if let Some((option, _)) = options.iter().find(|(_, is_set)| *is_set) {
+            return Err(stored_schedule::invalid(
+                option,
+                &format!("a schedule cannot have the option {option}"),
+            ));
+        }
+        stored_schedule::set(tx, &self.row()?, cron, zone).await
     }
 
     /// Returns the SQL statement that enqueues the job, for a transaction of another driver or of another version of sqlx.

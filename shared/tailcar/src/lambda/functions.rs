@@ -27,6 +27,7 @@ use crate::database::pool::SessionLimits;
 use crate::handler::{Dispatch, Start};
 use crate::job::job_type::{JobType, destinations};
 use crate::monitor::throughput;
+use crate::periodic::{STACK_AHEAD, stored};
 use crate::process::Failed;
 use crate::process::metrics::{self, Line};
 use crate::process::settings::{self, Reader};
@@ -149,8 +150,8 @@ pub async fn dead_letter(job_types: &[JobType]) -> Result<(), Failed> {
     events(&postgres, decide).await
 }
 
-/// Runs the reconciler, the scheduled Lambda function that expires jobs and has lost messages sent again. It calls `first` at the
-/// beginning of each invocation, for example to enqueue periodic jobs.
+/// Runs the reconciler, the scheduled Lambda function that enqueues the ticks of stored schedules, expires jobs and has lost messages
+/// sent again. It calls `first` at the beginning of each invocation, for example to enqueue the ticks of declared schedules.
 ///
 /// If `first` fails, the invocation still looks for lost messages, but then fails and publishes no heartbeat metric.
 pub(crate) async fn reconciler(
@@ -162,10 +163,11 @@ pub(crate) async fn reconciler(
     let run = async |time: TimeLeft| {
         let db = postgres.pool();
         let begun = first(db).await;
+        let enqueued = stored::enqueue(db, STACK_AHEAD, TimeLeft::lasting(time.remaining() * 2 / 3)).await;
         let expired = expiry.run(&BoundedPool::whole(db), TimeLeft::lasting(time.remaining() / 2)).await;
         let report = reconciler::run_with_delays(db, &pace, &delays, time, &position).await;
         throughput::record_within(db, time).await;
-        begun.and(expired).and(report)
+        begun.and(enqueued).and(expired).and(report)
     };
     scheduled(&postgres, "reconciler", timeout, run).await
 }

@@ -3,11 +3,13 @@
 //! `schedule` computes the ticks, and `progress` keeps a row for each job type that says up to what time its ticks have been
 //! enqueued. One statement advances that row by compare-and-set and enqueues the ticks in between, so several processes may do
 //! this at the same time, and any of them may die. Ticks are enqueued in advance, as scheduled jobs, so that they start on time.
+//!
+//! This file has the schedules that a pipeline *declares*, and `stored` has those that a service sets at run time.
 
 mod progress;
 mod schedule;
+pub mod stored;
 
-use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -15,7 +17,7 @@ use chrono::{DateTime, FixedOffset, TimeDelta, Utc};
 use sqlx::PgPool;
 
 use self::progress::Progress;
-use self::schedule::CATCH_UP;
+use self::schedule::Catching;
 pub(crate) use self::schedule::OLDER_TICKS;
 pub use self::schedule::Schedule;
 use crate::database::bounded_pool::BoundedPool;
@@ -25,6 +27,10 @@ use crate::job::tick;
 use crate::process::telemetry::panic_message;
 use crate::{Error, JobRequest, JobType, Payload};
 
+/// How far in advance a stack enqueues ticks. Its reconciler function runs once a minute, so this covers two runs, and one late run
+/// delays no job.
+pub(crate) const STACK_AHEAD: TimeDelta = TimeDelta::minutes(2);
+
 /// The cron schedules of each job type.
 ///
 /// The database records for each type, and not for each schedule, up to what time its jobs have been enqueued. So a deploy that
@@ -32,7 +38,6 @@ use crate::{Error, JobRequest, JobType, Payload};
 #[derive(Default)]
 pub struct PeriodicJobs {
     by_type: BTreeMap<&'static str, Vec<Periodic>>,
-    has_warned: Cell<bool>,
 }
 
 impl PeriodicJobs {
@@ -57,7 +62,8 @@ impl PeriodicJobs {
         let schedules = self.by_type.entry(job_type.name).or_default();
         let number = schedules.len() + 1;
         let make = Box::new(move |tick, key: &str| make(tick, key).run_at(tick));
-        schedules.push(Periodic { job_type, schedule, older_ticks, number, make });
+        let catching = Catching { older_ticks, max_age: job_type.max_age };
+        schedules.push(Periodic { job_type, schedule, catching, number, make });
     }
 
     pub fn job_types(&self) -> impl Iterator<Item = &'static str> {
@@ -75,8 +81,8 @@ impl PeriodicJobs {
 
     /// Names each schedule whose next job could not be stored. Otherwise that would show only when the job is due, which may be
     /// in a month.
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.by_type.values().flatten().filter_map(Periodic::warning)
+    pub(crate) fn mistakes(&self) -> impl Iterator<Item = String> {
+        self.by_type.values().flatten().filter_map(Periodic::mistake)
     }
 
     /// Enqueues a job for each *tick*, a time at which a schedule is due, up to `ahead` from now. Missed ticks that are too old
@@ -104,9 +110,6 @@ impl PeriodicJobs {
         ahead: TimeDelta,
         assignment: Option<&Assignment>,
     ) -> Result<(), Error> {
-        if !self.has_warned.replace(true) {
-            self.warnings().for_each(|warning| tracing::warn!("{warning}"));
-        }
         let is_assigned =
             |name: &str| assignment.is_none_or(|own| own.scheduled.iter().any(|each| each == name));
         let mut outcome = Ok(());
@@ -120,7 +123,7 @@ impl PeriodicJobs {
 struct Periodic {
     job_type: JobType,
     schedule: Schedule,
-    older_ticks: usize,
+    catching: Catching,
     /// The position of this schedule among those of its job type, counted from 1. It goes into the jobs' deduplication keys, so
     /// that two schedules which are due at the same time get different jobs.
     number: usize,
@@ -130,34 +133,8 @@ struct Periodic {
 type MakeJob = Box<dyn Fn(DateTime<FixedOffset>, &str) -> JobRequest>;
 
 impl Periodic {
-    /// Returns the *ticks*, the times at which this schedule is due, that get a job now, up to `until`. Also returns the latest
-    /// of the missed ticks that are too old to get one.
-    fn ticks(
-        &self,
-        progress: &Progress,
-        until: DateTime<Utc>,
-    ) -> (Vec<DateTime<FixedOffset>>, Option<DateTime<Utc>>) {
-        let start = progress.start_of(&self.schedule);
-        let ticks = self.schedule.ticks(start, progress.now, until, self.older_ticks);
-        // `Schedule::ticks` leaves ticks out only after an outage longer than `CATCH_UP`. The latest of those is the tick just
-        // before the first that it returns.
-        let first = ticks.first().filter(|_| start < progress.now - CATCH_UP);
-        let before_first =
-            first.and_then(|first| self.schedule.last_until(first.to_utc() - TimeDelta::seconds(1)));
-        let is_expired = |tick: &DateTime<FixedOffset>| {
-            let age = (progress.now - tick.to_utc()).to_std().ok();
-            age.zip(self.job_type.max_age).is_some_and(|(age, max_age)| age >= max_age)
-        };
-        let (expired, ticks): (Vec<_>, Vec<_>) =
-            ticks.iter().map(DateTime::fixed_offset).partition(is_expired);
-        if let Some(last) = expired.last() {
-            tracing::warn!(job_type = self.job_type.name, %last, "skipping missed ticks that are older than max_age");
-        }
-        (ticks, expired.last().map(DateTime::to_utc).or(before_first.filter(|tick| *tick > start)))
-    }
-
-    /// A panic is no warning, since it may concern only one tick.
-    fn warning(&self) -> Option<String> {
+    /// A panic is no mistake, since it may concern only one tick.
+    fn mistake(&self) -> Option<String> {
         let tick = self.schedule.next_in_zone(Utc::now())?.fixed_offset();
         let key = tick::key(tick.to_utc(), self.number);
         let error = catch_unwind(AssertUnwindSafe(|| (self.make)(tick, &key))).ok()?.row().err()?;
@@ -198,9 +175,17 @@ async fn enqueue_type(
     let until = progress.start().max(progress.now + ahead);
     let (mut jobs, mut reached, mut skipped, mut outcome) = (Vec::new(), until, None, Ok(()));
     for periodic in schedules {
-        let (ticks, too_late) = periodic.ticks(&progress, until);
-        skipped = skipped.max(too_late);
-        for tick in ticks {
+        let due = periodic.schedule.due(
+            progress.start_of(&periodic.schedule),
+            progress.now,
+            until,
+            periodic.catching,
+        );
+        if let Some(last) = due.skipped {
+            tracing::warn!(job_type, %last, "skipping missed ticks that are too old");
+        }
+        skipped = skipped.max(due.skipped);
+        for tick in due.ticks {
             match periodic.job(tick) {
                 Ok(job) => jobs.push(job),
                 // Record the schedules as enqueued only up to just before this due time, so that the next run tries it again. The
@@ -252,9 +237,9 @@ mod tests {
         periodic.add(yearly(), |_| Plain::Tidy);
         periodic.add(yearly(), |_| Tagged::Tidy);
 
-        let warnings: Vec<_> = periodic.warnings().collect();
+        let mistakes: Vec<_> = periodic.mistakes().collect();
 
-        let [newtype, plain] = &warnings[..] else { panic!("{warnings:?}") };
+        let [newtype, plain] = &mistakes[..] else { panic!("{mistakes:?}") };
         assert!(newtype.contains("0 0 1 1 *\" for job type Newtype"), "{newtype}");
         assert!(plain.contains("job type Plain") && plain.contains("not a JSON object"), "{plain}");
     }

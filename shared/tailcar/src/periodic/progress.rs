@@ -4,7 +4,7 @@
 use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgConnection;
 
-use super::schedule::{CATCH_UP, Schedule};
+use super::schedule::{Schedule, resume_from};
 use crate::fault::FaultPoint;
 use crate::job::write;
 use crate::{Error, JobRequest};
@@ -50,12 +50,8 @@ impl Progress {
     }
 
     /// Returns the time up to which the jobs of the type's schedules have been enqueued, and from which enqueuing goes on.
-    ///
-    /// If the stored time is more than `CATCH_UP` in the future, the database's clock must have been far ahead when it was
-    /// written. The jump of the clock looked like a long outage, so most jobs between now and that time were skipped. Therefore
-    /// the schedule goes on from now.
     pub(super) fn start(&self) -> DateTime<Utc> {
-        if self.enqueued_until > self.now + CATCH_UP { self.now } else { self.enqueued_until }
+        resume_from(self.enqueued_until, self.now)
     }
 
     /// Returns the time from which the jobs of `schedule` have to be enqueued. That is `start`, except that a new or changed

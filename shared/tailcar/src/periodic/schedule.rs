@@ -1,8 +1,9 @@
 //! Parses a schedule, which is a cron expression in a time zone, and computes its *ticks*, the times at which it is due.
 
 use std::str::FromStr;
+use std::time::Duration;
 
-use chrono::{DateTime, SubsecRound, TimeDelta, Utc};
+use chrono::{DateTime, FixedOffset, SubsecRound, TimeDelta, Utc};
 use chrono_tz::Tz;
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
@@ -21,6 +22,31 @@ const FIELDS: [(&str, u32); 6] = [
     ("day of the week", 7),
 ];
 
+/// Returns the time from which a schedule goes on, given the time up to which its ticks have been enqueued.
+///
+/// If that is more than `CATCH_UP` in the future, the database's clock must have been far ahead when it was written. The jump of
+/// the clock looked like a long outage, so most ticks between now and that time were skipped. Therefore the schedule goes on from
+/// now.
+pub(super) fn resume_from(enqueued_until: DateTime<Utc>, now: DateTime<Utc>) -> DateTime<Utc> {
+    if enqueued_until > now + CATCH_UP { now } else { enqueued_until }
+}
+
+/// Which missed ticks of a schedule still get a job.
+#[derive(Clone, Copy)]
+pub(super) struct Catching {
+    /// How many do, of those that are more than [`CATCH_UP`] ago.
+    pub older_ticks: usize,
+    /// That of the job type. No tick of this age does.
+    pub max_age: Option<Duration>,
+}
+
+pub(super) struct DueTicks {
+    /// The ticks that get a job.
+    pub ticks: Vec<DateTime<FixedOffset>>,
+    /// The latest of the missed ticks that are too old to get one.
+    pub skipped: Option<DateTime<Utc>>,
+}
+
 #[derive(Clone, Debug)]
 pub struct Schedule {
     cron: Cron,
@@ -37,23 +63,31 @@ impl FromStr for Schedule {
         let zone = words
             .next_if(|word| word.starts_with("CRON_TZ="))
             .map_or("UTC", |word| &word["CRON_TZ=".len()..]);
-        let zone = zone
-            .parse()
-            .map_err(|_| format!("{zone:?} is not a valid time zone: use a name such as Europe/Berlin"))?;
-        let fields: Vec<_> = words.collect();
-        check_steps(&fields)?;
-        let cron = parse(&fields).map_err(|error| locate(&fields).unwrap_or(error))?;
-        cron.find_next_occurrence(&Utc::now(), false).map_err(|_| "no date matches it")?;
-        Ok(Self { cron, zone, text: format!("CRON_TZ={zone} {}", fields.join(" ")) })
+        Self::new(&words.collect::<Vec<_>>(), zone)
     }
 }
 
 impl Schedule {
+    /// Reads a stored schedule, whose expression does not name its zone.
+    pub fn in_zone(cron: &str, zone: &str) -> Result<Self, String> {
+        Self::new(&cron.split_whitespace().collect::<Vec<_>>(), zone)
+    }
+
+    fn new(fields: &[&str], zone: &str) -> Result<Self, String> {
+        let zone = zone
+            .parse()
+            .map_err(|_| format!("{zone:?} is not a valid time zone: use a name such as Europe/Berlin"))?;
+        check_steps(fields)?;
+        let cron = parse(fields).map_err(|error| locate(fields).unwrap_or(error))?;
+        cron.find_next_occurrence(&Utc::now(), false).map_err(|_| "no date matches it")?;
+        Ok(Self { cron, zone, text: format!("CRON_TZ={zone} {}", fields.join(" ")) })
+    }
+
     pub(super) fn as_str(&self) -> &str {
         &self.text
     }
 
-    pub(crate) fn next_after(&self, time: DateTime<Utc>) -> Option<DateTime<Utc>> {
+    pub fn next_after(&self, time: DateTime<Utc>) -> Option<DateTime<Utc>> {
         self.next_in_zone(time).map(|tick| tick.to_utc())
     }
 
@@ -67,19 +101,40 @@ impl Schedule {
         self.cron.find_previous_occurrence(&time, true).ok().map(|tick| tick.to_utc())
     }
 
-    /// Returns the *ticks*, the times at which the schedule is due, that get a job, among those after `after` and up to `until`.
-    ///
-    /// Of the ticks that are more than [`CATCH_UP`] before `now`, only the latest `older` get a job. So a long outage neither floods
-    /// the queue nor loses a monthly job.
-    pub(super) fn ticks(
+    /// Decides which of the ticks after `after` and up to `until` get a job.
+    pub(super) fn due(
+        &self,
+        after: DateTime<Utc>,
+        now: DateTime<Utc>,
+        until: DateTime<Utc>,
+        catching: Catching,
+    ) -> DueTicks {
+        let ticks = self.ticks(after, now, until, catching.older_ticks);
+        // Ticks are left out only after an outage longer than `CATCH_UP`. The latest of those is the one just before the first
+        // that remains.
+        let first = ticks.first().filter(|_| after < now - CATCH_UP);
+        let before_first = first.and_then(|first| self.last_until(first.to_utc() - TimeDelta::seconds(1)));
+        let is_expired = |tick: &DateTime<FixedOffset>| {
+            let age = (now - tick.to_utc()).to_std().ok();
+            age.zip(catching.max_age).is_some_and(|(age, max_age)| age >= max_age)
+        };
+        let (expired, ticks): (Vec<_>, Vec<_>) =
+            ticks.iter().map(DateTime::fixed_offset).partition(is_expired);
+        let skipped = expired.last().map(DateTime::to_utc).or(before_first.filter(|tick| *tick > after));
+        DueTicks { ticks, skipped }
+    }
+
+    /// Returns the ticks after `after` and up to `until`. Of those that are more than [`CATCH_UP`] before `now`, it returns only the
+    /// latest `older`. So a long outage neither floods the queue nor loses a monthly job.
+    fn ticks(
         &self,
         after: DateTime<Utc>,
         now: DateTime<Utc>,
         until: DateTime<Utc>,
         older: usize,
     ) -> Vec<DateTime<Tz>> {
-        let mut start = after.max(now - CATCH_UP);
-        for _ in 0..older {
+        let mut start = after.max(until.min(now - CATCH_UP));
+        for _ in 0..if start > after { older } else { 0 } {
             let Some(missed) = self.last_until(start).filter(|tick| *tick > after) else { break };
             start = missed - TimeDelta::seconds(1);
         }

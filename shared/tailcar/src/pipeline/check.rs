@@ -11,8 +11,9 @@ use crate::{JobType, Payload};
 impl Pipeline {
     pub(crate) fn check(&self) -> Result<(), Failed> {
         let job_types = self.job_types();
-        if !self.mistakes.is_empty() {
-            return Err(self.mistakes.join("; ").into());
+        let mistakes: Vec<_> = self.mistakes.iter().cloned().chain(self.periodic.mistakes()).collect();
+        if !mistakes.is_empty() {
+            return Err(mistakes.join("; ").into());
         }
         if job_types.is_empty() && self.event_queues.is_empty() {
             return Err("the pipeline is empty: add a handler".into());

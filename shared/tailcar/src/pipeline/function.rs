@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use chrono::TimeDelta;
 use sqlx::PgPool;
 use tokio::sync::oneshot;
 
@@ -13,13 +12,11 @@ use crate::database::holds::Holds;
 use crate::job::job_type::destinations;
 use crate::lambda::deploy::{self, Needs, Plan};
 use crate::lambda::{api, functions, relay};
+use crate::periodic::STACK_AHEAD;
 use crate::process::{Failed, function};
 use crate::receive;
 use crate::relay::Settings;
 
-/// How far in advance periodic jobs are enqueued. The reconciler function enqueues them once a minute, so this covers two of its
-/// runs, and one late run delays no job.
-const TICKS_AHEAD: TimeDelta = TimeDelta::minutes(2);
 /// How long a stack's holds on its destinations last. The reconciler function renews them once a minute, so one run may be late.
 const HOLDS_LAST: Duration = Duration::from_secs(150);
 
@@ -58,7 +55,7 @@ pub(super) async fn serve(pipeline: Pipeline) -> Result<(), Failed> {
         "reconciler" => {
             let holds = Holds::of_whole_pipeline(pipeline.declarations(), HOLDS_LAST);
             let first = async |db: &PgPool| {
-                pipeline.periodic.enqueue_assigned(db, TICKS_AHEAD, &holds.renew(db).await?).await
+                pipeline.periodic.enqueue_assigned(db, STACK_AHEAD, &holds.renew(db).await?).await
             };
             functions::reconciler(first).await
         }
@@ -80,7 +77,6 @@ pub(super) async fn serve(pipeline: Pipeline) -> Result<(), Failed> {
         // This is no Lambda function: the command `tailcar init` runs the program to learn which queues and other resources it
         // needs. Exit instead of returning, since the program may run a server beside the pipeline.
         "describe" => {
-            pipeline.periodic.warnings().for_each(|warning| eprintln!("warning: {warning}"));
             println!("\n{}", serde_json::to_string(&needs(&pipeline))?);
             std::process::exit(0)
         }

@@ -15,7 +15,7 @@ use futures::future::{Either, select};
 use sqlx::PgPool;
 use sqlx::types::Uuid;
 use tokio::runtime::Handle;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
@@ -122,9 +122,16 @@ async fn start_and_maintain(
                 match background.await {}
             }
             let (upkeep, stack) = (kept.get_or_init(|| upkeep), watch::Sender::new(Stack::Running));
+            let has_held = Notify::new();
+            let stored = async {
+                // Until the first renewal of the holds has stored the job types, their schedules would fail.
+                has_held.notified().await;
+                upkeep.enqueue_stored().await
+            };
             tokio::select! {
+                never = Box::pin(stored) => match never {},
                 never = background => match never {},
-                never = Box::pin(hold(upkeep, &names, status, &stack)) => match never {},
+                never = Box::pin(hold(upkeep, &names, status, &stack, &has_held)) => match never {},
                 never = Box::pin(maintain(upkeep, options, stack.subscribe())) => match never {},
             }
         }
@@ -155,10 +162,12 @@ async fn hold(
     destinations: &[&'static str],
     status: &Status,
     stack: &watch::Sender<Stack>,
+    has_held: &Notify,
 ) -> Infallible {
     let mut known = None;
     loop {
         let assignment = upkeep.hold().await;
+        has_held.notify_one();
         status.set_fleet_size(assignment.fleet_size);
         let mut relayed = destinations.to_vec();
         relayed.retain(|name| assignment.relayed.iter().any(|each| each == name));

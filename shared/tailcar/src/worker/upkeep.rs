@@ -16,7 +16,7 @@ use crate::database::bounded_pool::BoundedPool;
 use crate::database::holds::{Assignment, Holds};
 use crate::database::throttle::Throttle;
 use crate::monitor::{backlog, throughput};
-use crate::periodic::PeriodicJobs;
+use crate::periodic::{PeriodicJobs, stored};
 use crate::process::telemetry::Chain;
 use crate::process::time_left::TimeLeft;
 use crate::repair::expiry::Expiry;
@@ -61,9 +61,20 @@ impl Upkeep {
 
     /// Enqueues the ticks of the assigned schedules, or of all, and then waits for the next round.
     pub async fn enqueue_periodic(&self, assignment: Option<&Assignment>) {
-        let ahead = TimeDelta::from_std(2 * self.tick).unwrap_or_default();
-        step("scheduler", self.periodic.enqueue_on(&self.db, ahead, assignment)).await;
+        step("scheduler", self.periodic.enqueue_on(&self.db, self.ahead(), assignment)).await;
         sleep(self.tick).await;
+    }
+
+    /// Enqueues the ticks of stored schedules. It is a loop of its own, since a round may last longer than a hold.
+    pub async fn enqueue_stored(&self) -> Infallible {
+        loop {
+            step("scheduler", stored::enqueue_on(&self.db, self.ahead(), TimeLeft::lasting(STEP))).await;
+            sleep(self.tick).await;
+        }
+    }
+
+    fn ahead(&self) -> TimeDelta {
+        TimeDelta::from_std(2 * self.tick).unwrap_or_default()
     }
 
     /// Begins or renews the holds on the pipeline's destinations, and retries until that succeeds. The caller takes no jobs before

@@ -17,6 +17,14 @@ async fn refusal(worker: Worker) -> String {
     error
 }
 
+/// Its JSON is no object.
+#[derive(Clone, Serialize, Deserialize)]
+struct Bare(i64);
+
+impl Payload for Bare {
+    const TYPE: JobType = Call::TYPE;
+}
+
 #[testkit::test(OwnSchema)]
 async fn settings_and_pipelines_that_cannot_work_are_refused_before_anything_is_taken(db: PgPool) {
     add(&db, Call {}, 1).await;
@@ -60,6 +68,7 @@ async fn settings_and_pipelines_that_cannot_work_are_refused_before_anything_is_
         ),
         (with(Pipeline::artifacts), "only a stack can store artifacts"),
         (with(|jobs| jobs.every("often", Call {})), "invalid schedule \"often\""),
+        (with(|jobs| jobs.every("0 0 1 1 *", Bare(17))), "for job type call cannot enqueue its jobs"),
         (with(|_| panic!("on purpose")), "it panicked: on purpose"),
         (with(unmade), "failed to start the handler for call jobs: no token"),
     ] {

@@ -3,6 +3,8 @@
 use chrono::{TimeDelta, Utc};
 use system_tests::functions::{Functions, STEP};
 use system_tests::{Result, subject};
+use tailcar::periodic::stored;
+use tailcar::process::time_left::TimeLeft;
 use tailcar::{JobRequest, NewEvent, enqueue_all, publish};
 
 use super::super::case::Case;
@@ -97,6 +99,14 @@ impl Subjects<'_> {
             }
             Case::Pause | Case::Resume => self.send_before_pause(functions).await,
             Case::Scheduler | Case::SchedulerWaking => self.miss_ticks().await,
+            Case::ReconcilerOfSchedules => {
+                subject::miss_stored_ticks(&self.world.db).await?;
+                self.run("select tailcar_remove_schedule('subject', 'removed')").await
+            }
+            Case::ScheduleEditor => {
+                subject::miss_stored_ticks(&self.world.db).await?;
+                Ok(stored::enqueue(&self.world.db, TimeDelta::minutes(45), TimeLeft::lasting(STEP)).await?)
+            }
             Case::Delete | Case::Copy => self.preview_of_a_finished_job(functions).await,
             Case::Redrive | Case::Dismiss => {
                 self.commit(&["refuse", "refuse"]).await?;

@@ -9,6 +9,7 @@ with fenced (relation, events) as (values
     ('job_success', 'insert'),
     ('job_death', 'insert or update or delete'),
     ('outbox', 'update of enqueued_at'),
+    ('tailcar_stored_schedule', 'insert or update or delete'),
     ('artifact', 'update of state'),
     ('collection_window', 'insert or update')
 ), fence (oid) as (

@@ -75,3 +75,24 @@ for renewal in
 loop
     execute renewal;
 end loop;
+-- A user who was given permissions in place of Tailcar's roles gets the functions of stored schedules when they are new: those of a
+-- writer if it may enqueue, and those of a reconciler if it may advance declared schedules.
+for renewal in
+    with granted (grantee, functions) as (
+        select (aclexplode(proacl)).grantee, '{tailcar_set_schedule, tailcar_remove_schedule, tailcar_get_schedule}'::name[]
+          from pg_proc
+         where oid = 'tailcar_insert_jobs_as_owner'::regproc
+        union
+        select grantee, '{tailcar_due_schedules, tailcar_advance_schedules, tailcar_fail_schedules}'
+          from pg_class, aclexplode(relacl)
+         where oid = 'tailcar_schedule'::regclass and privilege_type = 'UPDATE'
+    )
+    select format('grant execute on function %s to %s', oid::regprocedure, grantee::regrole)
+      from granted
+      join pg_proc on pronamespace = 'tailcar_outbox'::regnamespace and proname = any(functions) and oid <> all(existing)
+     where grantee not in (0, outbox_owner)
+       and pg_get_userbyid(grantee) not in (select unnest(array[tailcar_role(component), 'tailcar_' || component])
+                                              from unnest(components) as component)
+loop
+    execute renewal;
+end loop;

@@ -186,6 +186,7 @@ impl Components {
         tokio::select! {
             never = self.reconcile() => never,
             never = self.hold_and_schedule() => never,
+            never = upkeep.enqueue_stored() => never,
             never = upkeep.expire(5 * TICK, || true) => never,
             never = upkeep.record_throughput(|| true) => never,
             never = events::log(&self.db, &self.event_queues, TICK), if !self.event_queues.is_empty() => never,

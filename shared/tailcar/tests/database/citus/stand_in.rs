@@ -51,7 +51,9 @@ async fn every_write_that_may_share_a_transaction_passes_the_fence(db: PgPool) {
 
         for (_, write) in WRITES {
             execute(&db, &format!("delete from passage; {write}")).await;
-            assert_eq!(whole(&db, "select count(*) from passage").await, 1, "{write}");
+            // A schedule's row is updated again at the commit.
+            let passages = if write.contains("_schedule(") { 2 } else { 1 };
+            assert_eq!(whole(&db, "select count(*) from passage").await, passages, "{write}");
         }
         let ping_dies = "insert into tailcar_outbox.tailcar_job_type
                          values ('ping', 'ping', 1, null, '1 s', '1 s', '{}', 'a', now(), 'pong'),

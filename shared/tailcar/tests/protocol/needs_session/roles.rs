@@ -166,12 +166,12 @@ async fn schema_that_is_too_old_is_refused_by_name(db: PgPool) {
     tailcar::migrate(&db).await.unwrap();
     tailcar::database::migrate::require(&db).await.unwrap();
 
-    sqlx::query("delete from tailcar_outbox._sqlx_migrations where version = 113")
+    sqlx::query("delete from tailcar_outbox._sqlx_migrations where version = 114")
         .execute(&db)
         .await
         .unwrap();
     let refusal = tailcar::database::migrate::require(&db).await.unwrap_err().to_string();
-    assert!(refusal.contains("requires migration 0113 job views"), "{refusal}");
+    assert!(refusal.contains("requires migration 0114 stored schedules"), "{refusal}");
 }
 
 #[testkit::test(Empty)]
@@ -214,5 +214,16 @@ async fn no_function_that_everybody_may_execute_runs_as_its_owner(db: PgPool) {
         }
         let open: Vec<String> = sqlx::query_scalar(open).fetch_all(&db).await.unwrap();
         assert_eq!(open, [""; 0], "with roles: {has_roles}");
+    }
+}
+
+#[testkit::test(OwnSchema)]
+async fn writer_cancels_by_half_an_id_and_by_nothing_shorter(db: PgPool) {
+    let (id, writer) = (testkit::jobs::queued_job(&db).await, logged_in(&db, "writer").await);
+
+    for (digits, expected) in [(31, "UNKNOWN"), (32, "CANCELLED"), (64, "FINISHED")] {
+        let cancel = sqlx::query_scalar("select outcome from tailcar_outbox.tailcar_cancel_job($1)");
+        let outcome: String = cancel.bind(&id.as_str()[..digits]).fetch_one(&writer).await.unwrap();
+        assert_eq!(outcome, expected, "{digits}");
     }
 }

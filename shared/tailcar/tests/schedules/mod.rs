@@ -1,0 +1,12 @@
+//! Stored schedules, which a service sets at run time. `protocol/periodic.rs` has the declared ones.
+
+mod editing;
+mod expressions;
+mod failing;
+mod fixtures;
+mod racing;
+mod ticks;
+
+mod needs_session {
+    mod permissions;
+}
