@@ -21,13 +21,13 @@ def site(outbox, start, tmp_path):
 
 def request(site, method, path, headers):
     connection = HTTPConnection(re.search(r"(?m)^http://([^/]+)/pipeline$", site.log())[1])
-    connection.request(method, path, "action=pause&seconds=60&destination=work&why=test" if method == "POST" else None, headers)
+    connection.request(method, path, "action=pause&length=1&destination=work&why=test" if method == "POST" else None, headers)
     status = connection.getresponse().status
     connection.close()
     return status
 
 
-@pytest.mark.parametrize(("flags", "status", "marks"), [([], 200, 1), (["--read-only"], 403, 0)])
+@pytest.mark.parametrize(("flags", "status", "marks"), [([], 303, 1), (["--read-only"], 403, 0)])
 def test_console_takes_an_address_and_a_fixed_key_which_health_does_not_need(site, flags, status, marks):
     site.start("--console=127.0.0.2:0", "--listen=127.0.0.1:0", *flags, TAILCAR_CONSOLE_KEY=KEY)
     site.succeeded(site.add())

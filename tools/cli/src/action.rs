@@ -10,6 +10,7 @@ mod privileged;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use tailcar::JobId;
+use tailcar::api::pause_minutes;
 use tailcar::repair::operator::lane::lasts_until_resumed;
 use tailcar::repair::operator::wire::{self, Entry, Outcome, Request, RequestFilter};
 
@@ -46,7 +47,7 @@ pub enum Action {
         #[command(flatten)]
         lane: Lane,
         /// How long until it resumes automatically, such as 90, 2h or 1d; at most 7 days.
-        #[arg(long, group = "length", value_parser = minutes)]
+        #[arg(long, group = "length", value_parser = pause_minutes)]
         minutes: Option<u32>,
         /// Stay paused until `tailcar resume`.
         #[arg(long, group = "length")]
@@ -203,16 +204,6 @@ async fn by_name(target: &Target, names: &[String]) -> Result<Vec<JobId>, Error>
     Ok(job_ids)
 }
 
-fn minutes(text: &str) -> Result<u32, &'static str> {
-    let units = [("", 1), ("m", 1), ("min", 1), ("h", 60), ("d", 24 * 60)];
-    let minutes = units
-        .into_iter()
-        .find_map(|(unit, minutes)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(minutes));
-    minutes
-        .filter(|minutes| (1..=7 * 24 * 60).contains(minutes))
-        .ok_or("expected whole minutes, hours or days, such as 90, 2h or 1d; at most 7d")
-}
-
 #[derive(Args)]
 pub struct Lane {
     /// The destination's name, as shown by `tailcar status`.
@@ -241,14 +232,21 @@ impl Lane {
         }
         format.print(&report, |report| match report.done() {
             [] => format!("{destination} was not paused"),
-            [Entry::Pause { until, .. }, ..] if until.parse().is_ok_and(lasts_until_resumed) => {
-                format!("{destination} is paused until you resume it")
+            [Entry::Pause { until, replaced: Some(earlier), .. }, ..] => {
+                format!("{destination} is paused until {}, and no longer until {}", end(until), end(earlier))
             }
-            [Entry::Pause { until, .. }, ..] => {
-                format!("{destination} is paused until {}", table::cell("until", &until.as_str().into()))
-            }
+            [Entry::Pause { until, .. }, ..] => format!("{destination} is paused until {}", end(until)),
             _ => format!("{destination} has been resumed"),
         })?;
         Ok(true)
+    }
+}
+
+/// Words the end of a pause, to follow "until".
+fn end(time: &str) -> String {
+    if time.parse().is_ok_and(lasts_until_resumed) {
+        "you resume it".to_owned()
+    } else {
+        table::cell("until", &time.into())
     }
 }

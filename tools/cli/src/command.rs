@@ -19,7 +19,7 @@ use crate::output::{self, Format};
 use crate::python::{self, App, bundle};
 use crate::stack::Stack;
 use crate::target::Target;
-use crate::{Error, database_url, events, smoke, spellings, status, table};
+use crate::{Error, database_url, events, schedules, smoke, spellings, status, table};
 
 const HANDLERS_ACCOUNT: &str =
     "handlers would not see --region and --profile: set AWS_REGION and AWS_PROFILE instead";
@@ -78,6 +78,9 @@ enum Command {
     /// For `sam build`: write the code of a Python pipeline's relay and other functions.
     #[command(hide = true)]
     Bundle { pipeline: App, folder: PathBuf },
+    /// For the Python test kits: print a schedule's first tick after a time, both in seconds since 1970.
+    #[command(hide = true)]
+    NextTick { cron: String, zone: String, after: i64 },
     /// Write template.yaml and samconfig.toml for the pipeline in the current directory, or update the template.
     Init(Init),
     /// Send no-op test jobs through each destination of a stack.
@@ -106,6 +109,8 @@ enum Operation {
     Jobs(Search),
     /// List or search events published to other services.
     Events(events::Search),
+    /// List or search schedules, with their next ticks, last outcomes and errors.
+    Schedules(schedules::Search),
     /// Show a job and its failed attempts, or an event.
     Show {
         /// The job's id, id prefix or key. For an event, the full id.
@@ -180,6 +185,7 @@ async fn run(Arguments { stack, account, database, json, table, command }: Argum
         #[cfg(unix)]
         Command::Worker(options) => crate::worker::run(options).await?,
         Command::Bundle { pipeline, folder } => bundle::write(&pipeline, &folder)?,
+        Command::NextTick { cron, zone, after } => output::line(schedules::next_tick(&cron, &zone, after)?)?,
         Command::Smoke => return smoke::run(&find(stack, database, &account).await?).await,
         Command::DatabaseUrl => {
             output::line(database_url::sign(&find(stack, database, &account).await?).await?)?;
@@ -218,12 +224,16 @@ async fn operate(target: Target, operation: Operation, format: Format) -> Result
         }
         Operation::Jobs(search) => search.print(&target, format).await?,
         Operation::Events(search) => search.print(&target, format).await?,
+        Operation::Schedules(search) => search.print(&target, format).await?,
         Operation::Show { job } => jobs::show(&target, &job, format).await?,
         Operation::Quarantine => {
             format.print(&target.read("/v1/pipeline/quarantine").await?, table::quarantine)?;
         }
         Operation::Act(action) => return action.run(&target, format).await,
-        Operation::Audit => format.print(&target.read("/v1/pipeline/actions").await?, table::actions)?,
+        Operation::Audit => {
+            let path = format!("/v1/pipeline/actions?previews={}", matches!(format, Format::Json));
+            format.print(&target.read(&path).await?, table::actions)?;
+        }
         Operation::Open(open) => open.run(target).await?,
     }
     Ok(true)

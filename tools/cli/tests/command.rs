@@ -165,6 +165,41 @@ async fn url_after(db: &PgPool, statements: &str) -> String {
 }
 
 #[testkit::test(OwnSchema)]
+async fn schedules_are_listed_across_pages_and_status_names_one_that_fails(db: PgPool) {
+    let store = "select tailcar_set_schedule('report', 'customer-' || n, '0 9 * * MON', 'Asia/Tokyo') from generate_series(101, 350) as n";
+    url_after(&db, store).await;
+    let fail = "update tailcar_stored_schedule set error = e'it\\u001bis broken', failed_at = now() where key = 'customer-350'";
+    let url = url_after(&db, fail).await;
+    let listed = |arguments: &str| {
+        tailcar(&url, &format!("schedules --table{arguments}")).1.matches("Asia/Tokyo").count()
+    };
+
+    assert_eq!(
+        ["", " --all", " customer-20", " --failing", " --type other"].map(listed),
+        [50, 250, 10, 1, 0]
+    );
+    assert_says(tailcar(&url, "schedules --table"), 0, "add --all");
+    assert_says(tailcar(&url, "schedules --failing --table"), 0, "it is broken");
+    assert_says(tailcar(&url, "status --check error --table"), 1, "\"customer-350\" of report");
+}
+
+#[testkit::test(OwnSchema)]
+async fn pause_names_the_one_that_it_replaces(db: PgPool) {
+    let url = url_after(&db, "insert into lane (destination) values ('mail')").await;
+
+    assert_says(
+        tailcar(&url, "pause mail --until-resumed --why harmful --table"),
+        0,
+        "paused until you resume it\n",
+    );
+    assert_says(
+        tailcar(&url, "pause mail --minutes 2h --why down --table"),
+        0,
+        "Z, and no longer until you resume it",
+    );
+}
+
+#[testkit::test(OwnSchema)]
 async fn key_that_looks_like_an_id_names_its_job_unless_a_job_has_that_id(db: PgPool) {
     let id = |job_type, key| tailcar::Identity::new(job_type).text("key", key).job_id().to_string();
     let (digest, first) = (tailcar::job::identity::sha256_hex(b"content"), id("mail", "first"));

@@ -4,6 +4,8 @@
 //! affected. The second names that preview, and leaves out the jobs that have changed since. Both are recorded in the audit
 //! log, with the caller that IAM has verified.
 //!
+//! A form that has changed something is answered with a redirect to its result, so that reloading the page repeats nothing.
+//!
 //! This module only turns JSON and forms into requests. `repair::operator` checks them and carries them out.
 
 mod privileged;
@@ -11,18 +13,18 @@ mod privileged;
 use std::str::FromStr;
 
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Extension, Form, Json};
-use maud::Markup;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sqlx::PgPool;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::Problem;
 use super::jobs::JobList;
-use super::pages::{self, action};
+use super::page::address;
+use super::pages::{action, pause};
+use super::{Problem, audit};
 use crate::job::JobId;
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::privileged::Permission;
@@ -136,11 +138,13 @@ impl Fields {
         let action =
             Action::deserialize(json!(self.get("action"))).ok().filter(|action| *action != Action::Inspect);
         let action = action.ok_or_else(|| Problem::bad_request("the form does not specify an action"))?;
-        let until_resumed = self.get("seconds") == Some(pages::pause::UNTIL_RESUMED);
+        let length = self.get("length").map(str::trim);
+        let until_resumed = length.is_some_and(|length| length.eq_ignore_ascii_case(pause::UNTIL_RESUMED));
+        let minutes = length.filter(|_| !until_resumed).map(pause::minutes).transpose();
         let mut request = Request {
             why: self.text("why"),
             preview: self.number("preview")?,
-            seconds: if until_resumed { None } else { self.number("seconds")? },
+            seconds: minutes.map_err(Problem::bad_request)?.map(|minutes| u64::from(minutes) * 60),
             until_resumed: until_resumed.then_some(true),
             rate_per_second: self.number("rate_per_second")?,
             ..Request::new(action)
@@ -171,15 +175,33 @@ async fn act_page(
     Extension(caller): Extension<Caller>,
     permission: Permission,
     Form(fields): Form<Fields>,
-) -> Result<Markup, Problem> {
+) -> Result<Response, Problem> {
+    // The form of a preview can be sent again, from the browser's history or by a double click.
+    if let Some(action_id) = audit::first_confirmation(&db, fields.number("preview")?).await? {
+        return Ok(to_result(action_id));
+    }
     if let Ok(action) = operator::privileged::Action::deserialize(json!(fields.get("action"))) {
         return privileged::page(&db, permission, caller, action, &fields).await;
     }
-    let ReportWithNotes { report, notes } =
-        operator::act_with_notes(&db, signed(fields.request()?, caller)?).await?;
-    if report.action.is_about_destination() {
-        action::of_destination(fields.get("destination").unwrap_or_default(), &report)
-    } else {
-        Ok(action::of_jobs(&db, &report, &notes).await)
+    let request = signed(fields.request()?, caller)?;
+    if let Some(form) = pause::form_if_outdated(&db, &request, fields.get("pause_in_force")).await? {
+        return Ok(form.into_response());
     }
+    let ReportWithNotes { report, notes } = operator::act_with_notes(&db, request).await?;
+    if report.dry_run {
+        return Ok(action::preview(&db, &report, &notes).await.into_response());
+    }
+    Ok(to_first_result(&db, &fields, report.action_id).await)
+}
+
+/// Leads to the result of the action `action_id`, which the form's `fields` have just ordered. If two confirmations of a preview
+/// arrive together, the second finds nothing left to do, so both lead to the result of the first.
+async fn to_first_result(db: &PgPool, fields: &Fields, action_id: i64) -> Response {
+    // The action has been committed, so an error would wrongly suggest that it had failed.
+    let first = audit::first_confirmation(db, fields.number("preview").unwrap_or_default()).await;
+    to_result(first.unwrap_or_default().unwrap_or(action_id))
+}
+
+fn to_result(action_id: i64) -> Response {
+    Redirect::to(&address(&audit::link(action_id))).into_response()
 }

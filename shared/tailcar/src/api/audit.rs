@@ -24,15 +24,19 @@ pub struct Action {
     pub result: serde_json::Value,
     /// The destination that was paused or resumed, or whose limits have changed.
     pub destination: Option<String>,
+    /// When a pause was to end. For a pause until the destination is resumed, this is in the year 9999.
+    pub until: Option<DateTime<Utc>>,
     /// The ids of the first three jobs that the action changed, or that a preview would have changed.
     pub job_ids: Vec<String>,
+    /// The key of each of those jobs. It is null if the job has none, or has been removed.
+    pub job_keys: Vec<Option<String>>,
     /// True if the list of actions has reached its limit, so there may be older actions. Every action in the list has
     /// the same value, since the response is a bare array with no other place for it.
     pub list_is_capped: bool,
 }
 
 /// Reads the newest 100 actions.
-pub async fn actions(db: impl PgExecutor<'_>) -> Result<Vec<Action>, Error> {
+pub async fn actions(db: impl PgExecutor<'_>, with_previews: bool) -> Result<Vec<Action>, Error> {
     let rows = sqlx::query!(
         r#"
         -- pipeline::actions
@@ -40,15 +44,18 @@ pub async fn actions(db: impl PgExecutor<'_>) -> Result<Vec<Action>, Error> {
                (select coalesce(jsonb_object_agg(outcome, jsonb_array_length(jobs)), '{}')
                   from jsonb_each(result) as each (outcome, jobs)
                  where jobs <> '[]') as "result!",
-               array(select coalesce(job ->> 'job_id', job #>> '{}')
-                       from jsonb_path_query(coalesce(result -> 'redriven', result -> 'dismissed', result -> 'cancelled',
-                                                      result -> 'woken', result -> 'deleted',
-                                                      (result -> 'copied') || coalesce(result -> 'created', '[]')),
-                                             '$[0 to 2]') as job) as "job_ids!"
-          from tailcar_outbox.operator_action
+               (result #>> '{paused, 0, until}')::timestamptz as until, job_ids as "job_ids!",
+               array(select (select job_key from tailcar_outbox.job where job_id = id) from unnest(job_ids) as id)
+                   as "job_keys!: Vec<Option<String>>"
+          from (select * from tailcar_outbox.operator_action where $1 or not dry_run order by action_id desc limit 100) as newest,
+               lateral (select array(select coalesce(job ->> 'job_id', job #>> '{}')
+                                       from jsonb_path_query(coalesce(result -> 'redriven', result -> 'dismissed', result -> 'cancelled',
+                                                                      result -> 'woken', result -> 'deleted',
+                                                                      (result -> 'copied') || coalesce(result -> 'created', '[]')),
+                                                             '$[0 to 2]') as job)) as first (job_ids)
          order by action_id desc
-         limit 100
-        "#
+        "#,
+        with_previews,
     )
     .fetch_all(db)
     .fault_point("pipeline::actions")
@@ -63,8 +70,58 @@ pub async fn actions(db: impl PgExecutor<'_>) -> Result<Vec<Action>, Error> {
         why: row.why,
         result: row.result,
         destination: row.destination,
+        until: row.until,
         job_ids: row.job_ids,
+        job_keys: row.job_keys,
         list_is_capped,
     });
     Ok(actions.collect())
+}
+
+/// An action that an operator has carried out.
+pub struct Recorded {
+    /// The action's name in a request, such as `run_now`.
+    pub action: String,
+    pub acted_at: DateTime<Utc>,
+    pub who: String,
+    pub why: String,
+    pub destination: Option<String>,
+    /// The jobs or the destination, by outcome.
+    pub result: serde_json::Value,
+}
+
+pub async fn recorded(db: impl PgExecutor<'_>, action_id: i64) -> Result<Option<Recorded>, Error> {
+    let recorded = sqlx::query_as!(
+        Recorded,
+        r#"
+        -- pipeline::action
+        select lower(action) as "action!", acted_at, who, why, selection ->> 'destination' as destination, result
+          from tailcar_outbox.operator_action
+         where action_id = $1 and not dry_run
+        "#,
+        action_id,
+    );
+    Ok(recorded.fetch_optional(db).fault_point("pipeline::action").await?)
+}
+
+/// Returns the id of the first action that has carried out `preview`, if there is one.
+pub async fn first_confirmation(db: impl PgExecutor<'_>, preview: Option<i64>) -> Result<Option<i64>, Error> {
+    let Some(preview) = preview else { return Ok(None) };
+    let action_id = sqlx::query_scalar!(
+        r#"
+        -- pipeline::first_confirmation
+        select action_id
+          from tailcar_outbox.operator_action
+         where action_id > $1 and selection -> 'preview' = to_jsonb($1)
+         order by action_id
+         limit 1
+        "#,
+        preview,
+    );
+    Ok(action_id.fetch_optional(db).fault_point("pipeline::first_confirmation").await?)
+}
+
+/// Returns the path of the page with an action's result.
+pub fn link(action_id: i64) -> String {
+    format!("/pipeline/actions/{action_id}")
 }

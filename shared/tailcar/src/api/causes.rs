@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;
-use sqlx::PgExecutor;
+use sqlx::PgPool;
 use utoipa::ToSchema;
 
 use crate::Error;
@@ -10,6 +10,9 @@ use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
 use crate::monitor::gauges::COUNT_MAX;
 use crate::relay::classify::UNKNOWN_DESTINATION;
+
+/// How many dead jobs are checked for a copy that has succeeded. Jobs are copied one at a time, so this concerns only small causes.
+const COPIED_MAX: usize = 100;
 
 /// Dead jobs whose errors differ only in numbers, ids, email addresses, URLs and paths.
 #[derive(Debug, Serialize, ToSchema)]
@@ -47,7 +50,7 @@ impl Cause {
 ///
 /// In an outage, the planner's statistics still promise almost no dead jobs, and it would read or sort all of them. To keep it on
 /// the index, the statement uses `order by 1 limit 1` in place of `min()`, and hides its limit in a subquery.
-pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
+pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
     let rows = sqlx::query!(
         r#"
         -- pipeline::causes
@@ -103,7 +106,35 @@ pub async fn causes(db: impl PgExecutor<'_>) -> Result<Vec<Cause>, Error> {
         job_ids: row.job_ids,
         periodic_types: row.periodic_types.unwrap_or_default(),
     });
-    Ok(causes.collect())
+    let mut causes: Vec<_> = causes.collect();
+    let is_whole = |cause: &Cause| usize::try_from(cause.jobs) == Ok(cause.job_ids.len());
+    let examined = causes.iter().filter(|cause| is_whole(cause)).flat_map(|cause| &cause.job_ids);
+    let done = done_by_copies(db, &examined.take(COPIED_MAX).map(String::as_str).collect::<Vec<_>>()).await?;
+    for cause in
+        causes.iter_mut().filter(|cause| is_whole(cause) && cause.job_ids.iter().all(|id| done.contains(id)))
+    {
+        cause.advice = DONE_BY_COPY;
+    }
+    Ok(causes)
+}
+
+/// Returns those of `job_ids` that an operator has copied, and whose copy has succeeded.
+pub async fn done_by_copies(db: &PgPool, job_ids: &[&str]) -> Result<Vec<String>, Error> {
+    let done = sqlx::query_scalar!(
+        r#"
+        -- pipeline::done_by_copies
+        select original.job_id
+          from tailcar_outbox.job as original
+         cross join lateral (select result #>> '{created, 0}' as copy_id
+                               from tailcar_outbox.operator_action
+                              where result @> jsonb_build_object('copied', jsonb_build_array(original.job_id))
+                                and acted_at >= original.created_at
+                             offset 0) as copied
+         where original.job_id = any($1) and (select true from tailcar_outbox.job_success where job_id = copy_id)
+        "#,
+        job_ids as &[&str],
+    );
+    Ok(done.fetch_all(db).fault_point("pipeline::done_by_copies").await?)
 }
 
 /// Whether `error` is what the consumers and workers of either language store for a handler that they have stopped at a time limit.
@@ -116,6 +147,10 @@ pub fn is_timeout(error: Option<&str>) -> bool {
 pub const IN_REMOVED_DESTINATION: &str = "The pipeline no longer has this destination, so a redriven job would not run. Fix the \
                                           cause of these failures. Then declare the destination again and redrive them, or copy \
                                           each job and dismiss it.";
+
+/// Replaces the [`advice`] for dead jobs whose work a copy has done.
+pub const DONE_BY_COPY: &str =
+    "A copy has succeeded, so the work is done. Dismiss the original: redriving it would do the work twice.";
 
 /// The advice for jobs and events that died because no relay had their queue. Without the pause, the deploy would send the events
 /// that still wait ahead of the dead ones.

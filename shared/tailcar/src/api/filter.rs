@@ -25,7 +25,7 @@ pub struct Filter {
     pub state: Option<JobState>,
     #[serde(deserialize_with = "unless_blank")]
     pub destination: Option<String>,
-    #[serde(deserialize_with = "unless_blank")]
+    #[serde(deserialize_with = "trimmed")]
     pub job_type: Option<String>,
     /// The whole name of a group.
     #[serde(deserialize_with = "unless_blank")]
@@ -34,8 +34,8 @@ pub struct Filter {
     #[serde(deserialize_with = "unless_blank")]
     pub search: Option<String>,
     /// A text to search for, given in place of `search`. It finds the same jobs as `search`. It also finds the text anywhere
-    /// in a key, an error or a payload of up to 2 kB, ignoring case. That wider search examines the newest 20,000 finished
-    /// jobs, and up to 5,000 jobs of each other list, such as a destination's due jobs.
+    /// in a key, an error, a dead reason or a payload of up to 2 kB, ignoring case. That wider search examines the newest 20,000
+    /// finished jobs, and up to 5,000 jobs of each other list, such as a destination's due jobs.
     #[serde(deserialize_with = "unless_blank")]
     pub contains: Option<String>,
     /// Lists only jobs that finished before this time or date, newest first. To continue a search, pass the
@@ -141,6 +141,10 @@ pub fn type_link(job_type: &str) -> String {
 /// Reads a blank field as `None`, because a form also sends the fields that were left empty.
 fn unless_blank<'de, D: Deserializer<'de>>(field: D) -> Result<Option<String>, D::Error> {
     Ok(Some(String::deserialize(field)?).filter(|text| !text.trim().is_empty()))
+}
+
+fn trimmed<'de, D: Deserializer<'de>>(field: D) -> Result<Option<String>, D::Error> {
+    Ok(unless_blank(field)?.map(|text| text.trim().to_owned()))
 }
 
 fn time<'de, D: Deserializer<'de>>(field: D) -> Result<Option<DateTime<Utc>>, D::Error> {

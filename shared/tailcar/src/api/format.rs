@@ -61,6 +61,15 @@ pub fn label(name: &str) -> String {
     label
 }
 
+/// Words the outcome of an action for a job, as in `13 redriven` or `Skipped: not dead`.
+pub fn outcome(name: &str) -> String {
+    match name {
+        "woken" => "made due".to_owned(),
+        "changed" => "modified since the preview".to_owned(),
+        _ => name.replace('_', " "),
+    }
+}
+
 /// Shortens a caller's ARN to its last part, such as `user/ada`.
 pub fn caller(who: &str) -> &str {
     who.strip_prefix("arn:").and_then(|arn| arn.splitn(5, ':').nth(4)).unwrap_or(who)

@@ -35,7 +35,7 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
                         and enqueued_at <= case $1 when 'scheduled' then 'infinity' else now() end
                       order by enqueued_at limit (select $8::bigint))
                     union all
-                    (select job_id, destination, job_type, 'dead', last_error, finished_at
+                    (select job_id, destination, job_type, 'dead', concat_ws(e'\n', dead_reason, last_error), finished_at
                        from tailcar_outbox.job_death
                       where $1 = 'dead' and dead_reason <> 'STALE' and dismissed_at is null and destination = place
                         and finished_at < coalesce($13::timestamptz, 'infinity')
@@ -48,7 +48,7 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
                                order by finished_at desc fetch first (select $8::bigint) rows with ties)
                              union all
                              (select job_id, destination, job_type, tailcar_outbox.tailcar_state('DEAD', null, dead_reason, dismissed_at),
-                                     last_error, coalesce(dismissed_at, finished_at)
+                                     concat_ws(e'\n', nullif(dead_reason, 'CANCELLED'), last_error), coalesce(dismissed_at, finished_at)
                                 from tailcar_outbox.job_death
                                where $1 in ('settled', 'retirable') and (dead_reason = 'STALE' or dismissed_at is not null)
                                  and coalesce(dismissed_at, finished_at) < coalesce($13, 'infinity')
@@ -69,8 +69,8 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
                             select distinct unnest($5::text[]) collate "C" where $1 = 'ids') as asked
                      -- "offset 0" makes the planner look up each job.
                      cross join lateral (select job_id, destination, job_type,
-                                                tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at), last_error,
-                                                null::timestamptz
+                                                tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at),
+                                                concat_ws(e'\n', nullif(dead_reason, 'CANCELLED'), last_error), null::timestamptz
                                            from tailcar_outbox.tailcar_job_detail
                                           where job_id = asked.job_id
                                          offset 0) as named

@@ -3,10 +3,12 @@
 //! Their doc comments, and those of the types that they return, are published in the `OpenAPI` document.
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::{Path, Query, State};
 use axum::http::header;
 use axum::response::IntoResponse;
+use serde::Deserialize;
 use sqlx::PgPool;
+use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -18,6 +20,7 @@ use super::jobs::JobList;
 use super::pipeline::Pipeline;
 use super::quarantine::Quarantine;
 use super::reason::Explanation;
+use super::schedules::{ScheduleFilter, ScheduleList};
 use super::state::Counts;
 use super::workers::Workers;
 use crate::job::JobId;
@@ -30,6 +33,7 @@ pub fn routes() -> OpenApiRouter<PgPool> {
         .routes(routes!(job_json))
         .routes(routes!(events_json))
         .routes(routes!(event_json))
+        .routes(routes!(schedules_json))
         .routes(routes!(actions_json))
         .routes(routes!(quarantine_json))
         .routes(routes!(workers_json))
@@ -56,10 +60,20 @@ async fn job_json(
     Ok(([(header::CONTENT_TYPE, "application/json")], format!(r#"{fields}, "reason" : {reason}}}"#)))
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+struct AuditFilter {
+    /// Whether previews are listed too, which is the default.
+    previews: Option<bool>,
+}
+
 /// The audit log, newest first
-#[utoipa::path(get, path = "/v1/pipeline/actions", responses((status = 200, body = Vec<Action>)))]
-async fn actions_json(State(db): State<PgPool>) -> Result<Json<Vec<Action>>, Problem> {
-    Ok(Json(audit::actions(&db).await?))
+#[utoipa::path(get, path = "/v1/pipeline/actions", params(AuditFilter), responses((status = 200, body = Vec<Action>)))]
+async fn actions_json(
+    State(db): State<PgPool>,
+    Query(filter): Query<AuditFilter>,
+) -> Result<Json<Vec<Action>>, Problem> {
+    Ok(Json(audit::actions(&db, filter.previews.unwrap_or(true)).await?))
 }
 
 /// Jobs by state, destination, type, key, id or text
@@ -82,6 +96,16 @@ async fn events_json(State(db): State<PgPool>, filter: EventFilter) -> Result<Js
                responses((status = 200, body = Event), (status = 404)))]
 async fn event_json(State(db): State<PgPool>, Path(id): Path<String>) -> Result<Json<Event>, Problem> {
     Ok(Json(Event::read(&db, &id).await?.ok_or_else(|| unknown_event(&id))?))
+}
+
+/// Schedules by job type or text, with their next ticks, last outcomes and errors
+#[utoipa::path(get, path = "/v1/pipeline/schedules", params(ScheduleFilter),
+               responses((status = 200, body = ScheduleList), (status = 400)))]
+async fn schedules_json(
+    State(db): State<PgPool>,
+    filter: ScheduleFilter,
+) -> Result<Json<ScheduleList>, Problem> {
+    Ok(Json(ScheduleList::read(&db, &filter).await?))
 }
 
 /// Messages that belong to no known job

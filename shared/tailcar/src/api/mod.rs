@@ -76,6 +76,7 @@ pub use self::problem::Problem;
 // Exported for the command `tailcar`.
 #[doc(hidden)]
 pub use self::{
+    pages::pause::minutes as pause_minutes,
     read_only::{READ_ONLY_HEADER, read_only},
     shared_key::{ConsoleKey, SHARED_KEY_QUERY},
 };

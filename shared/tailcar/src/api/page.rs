@@ -29,12 +29,13 @@ static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
 });
 
 /// The sections of the navigation. A page belongs to the last section whose path is a prefix of its own.
-const SECTIONS: [(&str, &str); 8] = [
+const SECTIONS: [(&str, &str); 9] = [
     ("Pipeline", "/pipeline"),
     ("Jobs", "/pipeline/jobs"),
     ("Events", "/pipeline/events"),
     ("Groups", "/pipeline/groups"),
     ("Job types", "/pipeline/types"),
+    ("Schedules", "/pipeline/schedules"),
     ("Workers", "/pipeline/workers"),
     ("Quarantine", "/pipeline/quarantine"),
     ("Audit log", "/pipeline/actions"),

@@ -91,9 +91,9 @@ async fn each_schedule_of_a_type_that_runs_has_its_next_tick(db: PgPool) {
                         ('gone', 'mail', 8, null, '2 s', '5 min', '{\"CRON_TZ=UTC 0 7 * * *\"}', '', now())";
     execute(&db, types).await;
 
-    let (_, page) = get(&db, "/pipeline/types").await;
+    let page = get(&db, "/pipeline/types").await.1 + &get(&db, "/pipeline/schedules").await.1;
 
-    for words in ["&lt;b&gt;", ">42<", "22 min", "2 d", " 21:30:00 UTC", "not running", "<code>0 7 * * *"] {
+    for words in ["&lt;b&gt;", ">42<", "22 min", "2 d", " 21:30:00 UTC", "not running", ">0 7 * * *<"] {
         assert!(page.contains(words), "{words}: {page}");
     }
     assert_eq!(page.matches(">in ").count(), 1);

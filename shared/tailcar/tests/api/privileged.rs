@@ -73,7 +73,7 @@ pub async fn submit(db: &PgPool, fields: &[(&str, &str)]) -> String {
     answer(db, post.extension(Permission::Granted).body(Body::from(form)).unwrap()).await.1
 }
 
-fn preview_in(page: &str) -> &str {
+pub fn preview_in(page: &str) -> &str {
     page.split_once(r#"name="preview" value=""#).expect(page).1.split('"').next().unwrap()
 }
 

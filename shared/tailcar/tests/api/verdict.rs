@@ -93,7 +93,7 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         (&[OLD, RETRYING, OVERDUE], "news is stalled"),
         (&[OLD, SENT, RETRYING, OVERDUE], "event source mapping"),
         (&[OLD, SENT, RETRYING, OVERDUE, FLOWING], "news is behind"),
-        (&[ANOTHER, FAILED, EARLIER_FAILURES, FAILING], "10 of the last 10 attempts in news failed"),
+        (&[ANOTHER, FAILED, EARLIER_FAILURES, FAILING], "news is failing: 10 of the last 10 attempts failed"),
         (
             &[
                 SUCCEEDED,

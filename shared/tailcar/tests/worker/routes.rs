@@ -76,16 +76,17 @@ async fn action_is_recorded_with_the_services_user_and_refused_from_another_site
         ("sec-fetch-site", "same-site", "403"),
         ("origin", "https://evil.example", "403"),
         ("origin", "null", "403"),
-        ("sec-fetch-site", "same-origin", "200"),
-        ("origin", "http://shop.example", "200"),
+        ("sec-fetch-site", "same-origin", "303"),
+        ("origin", "http://shop.example", "303"),
     ] {
         let form =
             Request::post("/pipeline/actions").header("content-type", "application/x-www-form-urlencoded");
         let form = form.header("host", "shop.example").header(header, value);
         let answer =
-            send(&service, form.body("action=pause&seconds=60&destination=calls&why=test".into()).unwrap())
+            send(&service, form.body("action=pause&length=1&destination=calls&why=test".into()).unwrap())
                 .await;
         assert!(answer.starts_with(status), "{value}: {answer}");
+        execute(&db, "update lane set paused_until = null, pause_count = 0").await;
     }
     assert_eq!(text(&db, "select string_agg(who, ' ') from operator_action").await, "ada ada");
 }
@@ -97,7 +98,7 @@ async fn read_only_router_offers_and_takes_no_action_and_leaves_the_services_own
     let service = logged_in(Router::new().nest("/admin", worker.router()).merge(worker.read_only_router()));
     let post = async |path| {
         let form = Request::post(path).header("content-type", "application/x-www-form-urlencoded");
-        send(&service, form.body("action=pause&seconds=60&destination=calls&why=test".into()).unwrap()).await
+        send(&service, form.body("action=pause&length=1&destination=calls&why=test".into()).unwrap()).await
     };
 
     assert_eq!(post("/pipeline/actions").await, "403 This console is read-only.");
@@ -152,7 +153,7 @@ async fn console_refuses_a_request_that_no_middleware_has_given_a_caller(db: PgP
         }
         let form =
             Request::post("/pipeline/actions").header("content-type", "application/x-www-form-urlencoded");
-        let pause = form.body("action=pause&seconds=60&destination=mail&why=test".into()).unwrap();
+        let pause = form.body("action=pause&length=1&destination=mail&why=test".into()).unwrap();
         assert!(send(&router, pause).await.starts_with("403 "));
 
         assert!(get(&router, "/pipeline/metrics").await.starts_with("200 "));
@@ -167,7 +168,7 @@ async fn console_refuses_a_request_that_no_middleware_has_given_a_caller(db: PgP
 /// The key is read from the environment, so each case runs in a process of its own.
 #[test]
 fn console_admits_the_key_of_the_environment_unless_it_is_too_short() {
-    for (key, statuses) in [(KEY, "401 401 200"), (&KEY[..31], "403 403 403")] {
+    for (key, statuses) in [(KEY, "401 401 303"), (&KEY[..31], "403 403 403")] {
         let test = std::process::Command::new(std::env::current_exe().unwrap())
             .args(["--ignored", "--exact", "worker::routes::requests_with_a_key"])
             .envs([("TAILCAR_CONSOLE_KEY", key), ("STATUSES", statuses)])
@@ -192,7 +193,7 @@ async fn requests_with_a_key(db: PgPool) {
         let form = form
             .header("authorization", format!("Basic {}", BASE64_STANDARD.encode(format!("ada:{password}"))));
         let response =
-            send(&router, form.body("action=pause&seconds=60&destination=calls&why=test".into()).unwrap())
+            send(&router, form.body("action=pause&length=1&destination=calls&why=test".into()).unwrap())
                 .await;
         statuses.push(response[..3].to_owned());
     }
@@ -200,7 +201,7 @@ async fn requests_with_a_key(db: PgPool) {
     assert_eq!(statuses.join(" "), std::env::var("STATUSES").unwrap());
     let marked =
         text(&db, "select count(*) from operator_action where who like 'database user % (shared key)'").await;
-    assert_eq!(marked, statuses.iter().filter(|status| *status == "200").count().to_string());
+    assert_eq!(marked, statuses.iter().filter(|status| *status == "303").count().to_string());
 }
 
 #[testkit::test(OwnSchema)]
@@ -212,13 +213,15 @@ async fn pause_needs_a_length_and_one_until_resumed_holds_a_worker_that_starts_l
         send(&pages, post.body(Body::from(format!("destination=calls&why=harmful&{fields}"))).unwrap()).await
     };
     tailcar::relay::lease::declare(&db, &["calls".to_owned()]).await.unwrap();
-    let refusal = submit("action=pause&seconds=").await;
+    let refusal = submit("action=pause").await;
     assert!(
         refusal.starts_with("400") && refusal.contains("requires either seconds or until_resumed"),
         "{refusal}"
     );
 
-    assert!(submit("action=pause&seconds=until_resumed").await.contains("until you resume it"));
+    submit("action=pause&length=until+resumed").await;
+    let form = get(&pages, "/pipeline/resume?destination=calls").await;
+    assert!(form.contains("until you resume it"), "{form}");
 
     add(&db, Call {}, 1).await;
     add(&db, Once {}, 1).await;
@@ -229,7 +232,8 @@ async fn pause_needs_a_length_and_one_until_resumed_holds_a_worker_that_starts_l
     until_true(&db, &format!("{ALL_DONE} where job_type = 'once'")).await;
     assert!(get(&pages, "/v1/pipeline").await.contains("calls is paused until it is resumed"));
     assert_eq!(service.calls(), 0);
-    submit("action=resume").await;
+    let shown = form.split_once(r#"name="pause_in_force" value=""#).unwrap().1.split('"').next().unwrap();
+    submit(&format!("action=resume&pause_in_force={shown}")).await;
     until_true(&db, ALL_DONE).await;
     worker.stop().await;
 }

@@ -22,12 +22,13 @@ pub fn plain(text: &str) -> String {
 }
 
 pub fn cell(field: &str, value: &Value) -> String {
-    let is_time = matches!(field, "at" | "last" | "until") || field.ends_with("_at");
+    let is_time =
+        matches!(field, "at" | "last" | "until") || field.ends_with("_at") || field.ends_with("_tick");
     match value {
         Value::Null => String::new(),
         Value::String(id) if field == "job_id" => plain(id).chars().take(ID_SHOWN).collect(),
         Value::String(text) => match text.parse::<DateTime<Utc>>() {
-            Ok(time) if field == "destination_resumes_at" && lasts_until_resumed(time) => {
+            Ok(time) if matches!(field, "destination_resumes_at" | "until") && lasts_until_resumed(time) => {
                 "when an operator resumes it".to_owned()
             }
             Ok(time) if is_time => time.format("%F %TZ").to_string(),
@@ -37,7 +38,11 @@ pub fn cell(field: &str, value: &Value) -> String {
             ids.iter().map(|id| cell("job_id", id)).collect::<Vec<_>>().join(" ")
         }
         Value::Object(counts) if field == "result" => {
-            counts.iter().map(|(outcome, count)| format!("{count} {outcome}")).collect::<Vec<_>>().join(", ")
+            let words = |(outcome, count): (&String, _)| match outcome.as_str() {
+                "changed" => format!("{count} skipped (modified since the preview)"),
+                _ => format!("{count} {outcome}"),
+            };
+            counts.iter().map(words).collect::<Vec<_>>().join(", ")
         }
         Value::Object(concurrency) if field == "destinations" => plain(
             &concurrency.iter().map(|(name, jobs)| format!("{name}={jobs}")).collect::<Vec<_>>().join(" "),

@@ -8,11 +8,9 @@ use super::layout::{items, table};
 /// The most entries that the API returns from the audit log, or from the list of quarantined messages.
 const NEWEST_MAX: usize = 100;
 
-/// Formats the audit log. Previews are left out, since they changed nothing.
 pub fn actions(actions: &Value) -> String {
-    let done = items(actions).iter().filter(|action| action["dry_run"] == false).cloned().collect();
-    table(&done, &["acted_at", "action", "result", "destination", "job_ids", "who", "why"], "No actions yet.")
-        + &cap(actions, "actions and previews")
+    let columns = ["acted_at", "action", "result", "destination", "until", "job_ids", "who", "why"];
+    table(actions, &columns, "No actions yet.") + &cap(actions, "actions")
 }
 
 pub fn quarantine(found: &Value) -> String {

@@ -9,6 +9,7 @@ mod events;
 mod jobs;
 mod layout;
 mod logs;
+mod schedules;
 mod status;
 
 pub use actions::{left_alone, outcomes, preview, with_jobs};
@@ -16,4 +17,5 @@ pub use events::{event, events};
 pub use jobs::{causes, job, jobs};
 pub use layout::{ID_SHOWN, cell, plain};
 pub use logs::{actions, quarantine};
+pub use schedules::schedules;
 pub use status::{problem, status, workers};

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use super::*;
 
 const KEY: &str = "a key: with + & = % and 32 signs";
-const PAUSE: &str = "action=pause&seconds=60&destination=mail&why=test";
+const PAUSE: &str = "action=pause&length=1&destination=mail&why=test";
 const JOBS: &str = r#"insert into tailcar_outbox.lane (destination) values ('mail');
     select tailcar_outbox.tailcar_enqueue_in_group('acme', 'mail', key => key) from unnest('{waits, dead}'::text[]) as key;
     select count(tailcar_outbox.tailcar_record_death(outbox, 'NO', '<form method="post">kept</form>')) from tailcar_outbox.outbox
@@ -118,13 +118,14 @@ async fn own_forms_act_through_tunnels_and_proxies_and_those_of_other_sites_neve
         "host: jobs.example | origin: http://jobs.example | sec-fetch-site: cross-site",
     ];
 
-    for (cases, status) in [(own, "200"), (foreign, "403")] {
+    for (cases, status) in [(own, "303"), (foreign, "403")] {
         for headers in cases {
             assert_status(
                 &console.logged_in("POST /pipeline/actions?via=shared-key", headers, PAUSE).await,
                 status,
                 headers,
             );
+            url_after(&db, "update tailcar_outbox.lane set paused_until = null, pause_count = 0").await;
         }
     }
 
@@ -159,7 +160,7 @@ async fn fixed_key_works_on_every_replica_is_named_in_the_audit_log_and_is_never
     let done =
         second.act("POST /pipeline/actions?other", &format!("action=cancel&preview={id}&why=test")).await;
 
-    assert_status(&done, "200", "the second replica");
+    assert_status(&done, "303", "the second replica");
     assert_says(tailcar(&url, "jobs --state cancelled"), 0, "waits");
     assert_eq!(callers(&db).await, ["database user postgres (shared key)"; 2]);
     assert_eq!(first.printed, format!("http://{}/pipeline\n", first.address));

@@ -5,11 +5,11 @@ use std::convert::Infallible;
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
-use maud::Markup;
+use axum::response::{IntoResponse, Response};
 use serde_json::json;
 use sqlx::PgPool;
 
-use super::{Caller, DESCRIBED_MAX, Fields};
+use super::{Caller, DESCRIBED_MAX, Fields, to_first_result};
 use crate::api::Problem;
 use crate::api::jobs::JobList;
 use crate::api::json::inspected;
@@ -53,7 +53,7 @@ pub async fn page(
     Caller(who): Caller,
     action: Action,
     fields: &Fields,
-) -> Result<Markup, Problem> {
+) -> Result<Response, Problem> {
     permission.require(db).await?;
     let request = Request {
         action,
@@ -70,14 +70,15 @@ pub async fn page(
             .map_err(|error| Problem::unavailable(&error))?;
         let stored = rows["job"]["payload"].as_str().unwrap_or_default();
         if beginning(stored) == stored {
-            return Ok(pages::editor(job_id, &pages::readable(stored), None));
+            return Ok(pages::editor(job_id, &pages::readable(stored), None).into_response());
         }
     }
     match (act(db, permission, &request).await, original.zip(payload)) {
         // The form is shown again with the error, because an error page would lose what was typed.
         (Err(Error::BadRequest(BadRequest(error))), Some((job_id, typed))) => {
-            Ok(pages::editor(job_id, typed, Some(&error)))
+            Ok(pages::editor(job_id, typed, Some(&error)).into_response())
         }
-        (report, _) => Ok(pages::of_report(db, &report?, payload).await),
+        (Ok(report), _) if !report.dry_run => Ok(to_first_result(db, fields, report.action_id).await),
+        (report, _) => Ok(pages::preview(db, &report?, payload).await.into_response()),
     }
 }

@@ -2,36 +2,60 @@
 
 pub mod privileged;
 
+use axum::extract::{Path, State};
 use maud::{Markup, html};
+use serde::Deserialize;
+use serde_json::json;
 use sqlx::PgPool;
 
-use super::parts::{absolute, confirmation, job_table};
-use crate::api::format::{label, plural};
+use super::parts::{absolute, confirmation, job_table, live};
+use super::pause;
+use crate::api::audit::{self, Recorded};
+use crate::api::format::{caller, label, outcome, plural};
 use crate::api::jobs::JobList;
 use crate::api::page::address;
 use crate::api::{Problem, page, pipeline};
-use crate::repair::operator::lane::lasts_until_resumed;
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::wire::{Action, Entry, Outcome, Report};
+use crate::repair::operator::{self, notes_on_result};
 
-/// Renders the page that an operator sees after pausing or resuming the destination `name`.
-pub fn of_destination(name: &str, report: &Report) -> Result<Markup, Problem> {
+/// The result of an action, as the audit log has recorded it, with the present state of its jobs or its destination.
+pub async fn show(State(db): State<PgPool>, Path(action_id): Path<i64>) -> Result<Markup, Problem> {
+    let unknown = || Problem::not_found(format!("No operator has carried out an action {action_id}."));
+    let Recorded { action, acted_at, who, why, destination, result } =
+        audit::recorded(&db, action_id).await?.ok_or_else(unknown)?;
+    let report =
+        json!({ "action": action, "action_id": action_id, "dry_run": false, "result": result, "notes": [] });
+    let outcome = match (Report::deserialize(&report), destination) {
+        (Ok(report), Some(name)) => of_destination(&db, &name, &report).await?,
+        (Ok(report), None) => of_jobs(&db, &report, &notes_on_result(&db, &report).await?).await,
+        (Err(_), _) => {
+            let mut report = operator::privileged::Report::deserialize(&report).map_err(|_| unknown())?;
+            report.notes = operator::privileged::notes::advice(&report);
+            privileged::of_report(&db, &report, None).await
+        }
+    };
+    let body = html! { (outcome) p.quiet.text { "Requested by " (caller(&who)) " at " (absolute(acted_at)) ": " (why) } };
+    Ok(live(&label(&action), pipeline::now(&db).await?, &body))
+}
+
+/// Renders the page that asks an operator to confirm the dry run `report`.
+pub async fn preview(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
+    page(&label(report.action.as_str()), &of_jobs(db, report, notes).await)
+}
+
+async fn of_destination(db: &PgPool, name: &str, report: &Report) -> Result<Markup, Problem> {
     if !report.with(Outcome::Missing).is_empty() {
         return Err(Problem::not_found(format!("No pipeline has run destination {name}.")));
     }
-    let (tone, title, until) = match report.done() {
-        [] => ("info", format!("{name} was not paused"), None),
-        [Entry::Pause { until, .. }, ..] => ("warn", format!("{name} is paused"), until.parse().ok()),
-        _ => ("good", format!("{name} has been resumed"), None),
+    let in_force = pause::InForce::read(db, name).await?;
+    let (tone, title) = match report.done() {
+        [] => ("info", format!("{name} was not paused")),
+        [Entry::Pause { .. }, ..] if in_force.is_some() => ("warn", format!("{name} is paused")),
+        [Entry::Pause { .. }, ..] => ("info", format!("{name} is no longer paused")),
+        _ => ("good", format!("{name} has been resumed")),
     };
-    let note = html! {
-        @match until {
-            Some(until) if lasts_until_resumed(until) => p { "It stays paused until you resume it." },
-            Some(until) => p { "It will resume automatically at " (absolute(until)) "." },
-            None => {},
-        }
-    };
-    Ok(page(&title, &result(tone, &title, &note)))
+    Ok(result(tone, &title, &html! { @if let Some(pause) = in_force { p.text { (pause) } } }))
 }
 
 fn effect(action: Action) -> &'static str {
@@ -46,10 +70,10 @@ fn effect(action: Action) -> &'static str {
     }
 }
 
-/// Renders the page for an action on jobs. For a dry run it is a preview with a form to confirm it, and otherwise it shows the
-/// result.
-pub async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
-    let (action, done, affected) = (report.action.as_str(), report.action.done(), report.done());
+/// Renders an action on jobs: for a dry run a form to confirm it, and otherwise the result.
+async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
+    let (action, done, affected) =
+        (report.action.as_str(), outcome(&report.action.done().to_string()), report.done());
     let jobs = plural(affected.len(), "job");
     let command = if report.action == Action::RunNow {
         format!("Run {jobs} now")
@@ -61,20 +85,18 @@ pub async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
         @if affected.len() >= JOBS_MAX { p { "This is the limit for one action. Repeat it for the remaining jobs." } }
     };
     let mut skipped = Vec::new();
-    for (outcome, entries) in report.left_alone() {
-        skipped.push((
-            outcome.to_string().replace('_', " "),
-            listing(db, entries.iter().map(Entry::name).collect()).await,
-        ));
+    for (name, entries) in report.left_alone() {
+        skipped
+            .push((outcome(&name.to_string()), listing(db, entries.iter().map(Entry::name).collect()).await));
     }
     let listing = listing(db, affected.iter().map(Entry::name).collect()).await;
-    let body = html! {
+    html! {
         @if affected.is_empty() {
             (result("info", &format!("No jobs {done}"), &html! { p { "The action would not change any selected job." } (notes) }))
         } @else if report.dry_run {
             h1 { (command) "?" }
             (confirmation(action, &command, &html! {
-                p { (effect(report.action)) " Nothing has happened yet. Only the jobs listed below will be affected." }
+                p { (effect(report.action)) " Nothing has happened yet. Only the jobs listed below will be changed." }
                 (notes)
                 @if report.action == Action::Redrive && affected.len() > 1 {
                     label.field {
@@ -95,8 +117,7 @@ pub async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
         }
         (listing)
         @for (outcome, listing) in skipped { h2 { "Skipped: " (outcome) } (listing) }
-    };
-    page(&label(action), &body)
+    }
 }
 
 fn result(tone: &str, title: &str, note: &Markup) -> Markup {
@@ -106,8 +127,7 @@ fn result(tone: &str, title: &str, note: &Markup) -> Markup {
     }
 }
 
-/// Renders a table of the jobs that an action has affected or skipped. If the jobs cannot be read, it shows only their ids. The
-/// action has been committed by then, and an error page would suggest that it had failed.
+/// Renders a table of the jobs that an action has affected or skipped. If they are gone or cannot be read, it shows their ids.
 async fn listing(db: &PgPool, ids: Vec<&str>) -> Markup {
     match (JobList::of_ids(db, &ids).await, pipeline::now(db).await) {
         (Ok(list), Ok(now)) if !list.jobs.is_empty() => job_table(&list.jobs, now),

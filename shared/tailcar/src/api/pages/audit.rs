@@ -6,13 +6,18 @@ use sqlx::PgPool;
 
 use super::parts::{absolute, live};
 use crate::api::audit::{self, Action};
-use crate::api::format::{caller, label};
+use crate::api::format::{caller, distance, label, outcome};
 use crate::api::page::address;
 use crate::api::pipeline;
 use crate::api::{Problem, table};
+use crate::repair::operator::lane::lasts_until_resumed;
+
+/// The outcomes with which an action has done what it was asked to. With any other, it has skipped the job or the destination.
+const DONE: [&str; 9] =
+    ["redriven", "dismissed", "cancelled", "woken", "paused", "resumed", "deleted", "copied", "created"];
 
 pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
-    let actions = audit::actions(&db).await?;
+    let actions = audit::actions(&db, false).await?;
     let body = html! {
         h1 { "Audit log" }
         p.quiet { "The last 100 operator actions (each with its first three jobs) and changes to limits or retention." }
@@ -23,25 +28,37 @@ pub async fn show(State(db): State<PgPool>) -> Result<Markup, Problem> {
 }
 
 fn row(action: &Action) -> [Markup; 5] {
-    let outcomes = action.result.as_object().into_iter().flatten();
-    let outcomes: Vec<_> =
-        outcomes.map(|(outcome, count)| format!("{count} {}", outcome.replace('_', " "))).collect();
+    let is_setting = matches!(action.action.as_str(), "LIMIT" | "RETENTION");
     [
         absolute(action.acted_at),
         html! {
-            (label(&action.action))
+            @if is_setting { (label(&action.action)) }
+            @else { a href=(address(&audit::link(action.action_id))) { (label(&action.action)) } }
             @if let Some(name) = &action.destination { " " code { (name) } }
-            @if action.dry_run { " " span.badge { "preview" } }
         },
         html! {
-            @if action.dry_run || outcomes.is_empty() { span.quiet { "no change" } } @else {
-                span {
-                    (outcomes.join(", "))
-                    @for id in &action.job_ids { " " a href={ (address("/pipeline/jobs/")) (id) } { code { (format!("{id:.12}")) } } }
-                }
+            span { (result(action)) }
+            @for (id, key) in action.job_ids.iter().zip(&action.job_keys) {
+                a href={ (address("/pipeline/jobs/")) (id) } { code.clamp { (key.clone().unwrap_or_else(|| format!("{id:.12}"))) } }
             }
         },
         html! { span.text title=(action.who) { (caller(&action.who)) } },
-        html! { @if !action.dry_run { span.text { (action.why) } } },
+        html! { span.text { (action.why) } },
     ]
+}
+
+fn result(action: &Action) -> Markup {
+    let counts = action.result.as_object().into_iter().flatten();
+    let (done, skipped): (Vec<_>, Vec<_>) = counts.partition(|(name, _)| DONE.contains(&name.as_str()));
+    let done = done.into_iter().map(|(name, count)| format!("{count} {}", outcome(name)));
+    let skipped = skipped.into_iter().map(|(name, count)| format!("{count} skipped ({})", outcome(name)));
+    let counts: Vec<_> = done.chain(skipped).collect();
+    html! {
+        @match action.until {
+            Some(until) if lasts_until_resumed(until) => "paused until resumed",
+            Some(until) => { "paused for " (distance(until, action.acted_at)) },
+            None if counts.is_empty() => span.quiet { "no change" },
+            None => (counts.join(", ")),
+        }
+    }
 }

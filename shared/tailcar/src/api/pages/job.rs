@@ -1,26 +1,28 @@
 //! The page of one job: what it is, what has happened to it, and what happens next.
 
 use axum::extract::{Path, State};
+use axum::response::{IntoResponse, Redirect, Response};
 use chrono::{DateTime, Utc};
 use maud::{Markup, html};
 use serde_json::Value;
 use sqlx::PgPool;
 
 use super::cause;
-use super::parts::{absolute, action_buttons, actions_for, badge, job_link, live, relative};
+use super::parts::{absolute, action_buttons, actions_for, badge, job_link, live, relative, with_job_links};
 use crate::api::filter::{Filter, type_link};
 use crate::api::format::{at_least, caller, label, milliseconds, number, plural};
 use crate::api::jobs::{JobList, ListedJob};
 use crate::api::json::{inspected, unknown_job};
 use crate::api::page::address;
 use crate::api::reason::Explanation;
-use crate::api::state::{is_capped, is_history};
+use crate::api::state::{Counts, is_capped, is_history};
 use crate::api::workers::{Worker, Workers};
 use crate::api::{Problem, causes, pipeline};
-use crate::job::JobState;
+use crate::job::{JobId, JobState};
 use crate::monitor::gauges;
 use crate::repair::operator::inspect::{beginning, indented, with_payload_as_text};
 use crate::repair::operator::privileged::Permission;
+use crate::repair::operator::released;
 
 /// The most entries of the audit log that `repair::operator::inspect` returns for one job.
 const ACTIONS_MAX: usize = 20;
@@ -29,7 +31,20 @@ pub async fn show(
     State(db): State<PgPool>,
     Path(id): Path<String>,
     permission: Permission,
-) -> Result<Markup, Problem> {
+) -> Result<Response, Problem> {
+    if JobId::try_from(id.clone()).is_ok() {
+        return Ok(of_job(db, id, permission).await?.into_response());
+    }
+    // Tables and advice shorten ids.
+    let search = Filter { search: Some(id.replace('\0', "")), ..Filter::default() };
+    let path = match &JobList::read(&db, &search, &Counts::default()).await?.jobs[..] {
+        [only] => format!("/pipeline/jobs/{}", only.job_id),
+        _ => search.link(),
+    };
+    Ok(Redirect::to(&address(&path)).into_response())
+}
+
+async fn of_job(db: PgPool, id: String, permission: Permission) -> Result<Markup, Problem> {
     let json = inspected(&db, &id).await?;
     let rows = with_payload_as_text(&json).map_err(|error| Problem::unavailable(&error))?;
     let job = JobList::of_ids(&db, &[&id]).await?.jobs.pop().ok_or_else(|| unknown_job(&id))?;
@@ -57,7 +72,7 @@ pub async fn show(
     }
     let body = html! {
         div.row.spread { h1 { (title) " " (badge(&job)) } (action_buttons(&actions, &[("job_id", &id)])) }
-        @if let Some(reason) = open_reason { (cause::banner(reason, job.error.as_deref(), causes::advice(reason, job.error.as_deref()))) }
+        @if let Some(reason) = open_reason { (cause::banner(reason, job.error.as_deref(), &advice(&db, &job, reason).await?)) }
         @if let Some(explanation) = &explanation { (reason(explanation, &rows)) }
         div.cards {
             section.card { h2 { "Timeline" } (timeline(&job, &rows, now)) }
@@ -73,6 +88,19 @@ pub async fn show(
         }
     };
     Ok(live(title, now, &body))
+}
+
+/// Returns what to do about `job`, which has died for `reason`.
+async fn advice(db: &PgPool, job: &ListedJob, reason: &str) -> Result<String, Problem> {
+    let job_ids = [job.job_id.as_str()];
+    let is_done = !causes::done_by_copies(db, &job_ids).await?.is_empty();
+    let advice = if is_done { causes::DONE_BY_COPY } else { causes::advice(reason, job.error.as_deref()) };
+    Ok(match released::groups(db, &job_ids).await?.first() {
+        Some(group) => {
+            format!("It blocks {group}, whose later jobs wait until it succeeds or is dismissed. {advice}")
+        }
+        None => advice.to_owned(),
+    })
 }
 
 /// Lays out the payload and the database rows. A payload that is too long for a page is cut short, and left out of the rows.
@@ -100,7 +128,7 @@ fn reason(Explanation { summary, advice, holder }: &Explanation, rows: &Value) -
     html! {
         div #reason .banner.info {
             p.text { strong { (summary) } }
-            p.text { (advice) }
+            p.text { (with_job_links(advice)) }
             @if holder.is_some() || ahead.is_some() {
                 p {
                     @if let Some(holder) = holder { "Job " (job_link(holder)) " holds the group. " }
@@ -116,7 +144,10 @@ fn facts(job: &ListedJob, rows: &Value, is_paused: bool, worker: Option<&Worker>
         dl.facts {
             dt { "Id" } dd { code { (job.job_id) } }
             @if let Some(key) = &job.key { dt { "Key" } dd { code { (key) } } }
-            @if let Some(group) = &job.group { dt { "Group" } dd { code { (group) } } }
+            @if let Some(group) = &job.group {
+                @let of_group = Filter { group: Some(group.clone()), ..Filter::of(&job.destination, None) };
+                dt { "Group" } dd { a href=(address(&of_group.link())) { code { (group) } } }
+            }
             @if job.job_type != "tailcar-event" { dt { "Type" } dd { a.text href=(address(&type_link(&job.job_type))) { (job.job_type) } } }
             dt { "Destination" }
             dd {

@@ -178,7 +178,7 @@ fn rest(filter: &Filter, list: &JobList) -> Markup {
         }
         @if filter.contains.is_some() && (list.partial || !list.more) {
             p.quiet {
-                "Search by key or id prefix to find any job. Keys, last errors and payloads of up to 2 kB were searched"
+                "Search by key or id prefix to find any job. Keys, last errors, dead reasons and payloads of up to 2 kB were searched"
                 @if list.partial || filter.before.is_some() { "." } @else { " in all jobs." }
             }
         }

@@ -1,7 +1,7 @@
 //! The console's pages, under `/pipeline`. They are rendered on the server, and work without their one script, which only
 //! refreshes them.
 //!
-//! Each page has a module, and `routes` lists their addresses. `action` renders the responses to forms. `parts`, `chart` and
+//! Each page has a module, and `routes` lists their addresses. `action` renders previews and results. `parts`, `chart` and
 //! `period` hold what several pages share, and `destinations` is the main table of the overview. A *tone* is the CSS class that
 //! gives an element its colour, such as `good` or `bad`.
 
@@ -19,6 +19,7 @@ mod parts;
 pub mod pause;
 mod period;
 mod quarantine;
+mod schedules;
 mod types;
 mod workers;
 
@@ -40,10 +41,12 @@ pub fn routes() -> OpenApiRouter<PgPool> {
         .route("/pipeline/events/{event_id}", get(events::show))
         .route("/pipeline/groups", get(groups::show))
         .route("/pipeline/types", get(types::show))
+        .route("/pipeline/schedules", get(schedules::show))
         .route("/pipeline/workers", get(workers::show))
         .route("/pipeline/pause", get(pause::pause))
         .route("/pipeline/resume", get(pause::resume))
         .route("/pipeline/quarantine", get(quarantine::show))
         .route("/pipeline/actions", get(audit::show))
+        .route("/pipeline/actions/{action_id}", get(action::show))
         .route("/pipeline/refresh.js", get(script))
 }

@@ -7,7 +7,7 @@ use sqlx::PgPool;
 
 use super::chart::Chart;
 use super::destinations;
-use super::parts::{live, relative, tone};
+use super::parts::{live, relative, tone, with_job_links};
 use super::period::Choice;
 use crate::api::Problem;
 use crate::api::destination::Destination;
@@ -79,8 +79,8 @@ fn verdict(title: &str, pipeline: &Pipeline) -> Markup {
                             strong {
                                 @if let Some(link) = &problem.link { a href=(address(link)) { (problem.summary) } } @else { (problem.summary) }
                             }
-                            @if position < UNFOLDED_MAX { div.text { (problem.advice) } }
-                            @else { " " details { summary { "Advice" } div.text { (problem.advice) } } }
+                            @if position < UNFOLDED_MAX { div.text { (with_job_links(&problem.advice)) } }
+                            @else { " " details { summary { "Advice" } div.text { (with_job_links(&problem.advice)) } } }
                         }
                     }
                 }

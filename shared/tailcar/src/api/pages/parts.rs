@@ -78,6 +78,20 @@ pub fn job_link(id: &str) -> Markup {
     html! { a href={ (address("/pipeline/jobs/")) (id) } { code.nowrap { (format!("{id:.12}")) } } }
 }
 
+/// Renders `text`, with a link for each mention of a job, such as `job 5f1c0e9a77d2`.
+pub fn with_job_links(text: &str) -> Markup {
+    let is_id = |word: &&str| word.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    html! {
+        // Both "job" and "Job" end like this.
+        @for (position, part) in text.split_inclusive("ob ").enumerate() {
+            @match part.get(..12).filter(is_id).filter(|_| position > 0) {
+                Some(id) => { a href={ (address("/pipeline/jobs/")) (id) } { (id) } (&part[12..]) },
+                None => (part),
+            }
+        }
+    }
+}
+
 pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTime<Utc>) -> Markup {
     let rows = jobs.into_iter().map(|job| {
         let name = html! {

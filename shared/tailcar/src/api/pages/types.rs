@@ -1,4 +1,4 @@
-//! The page of the job types: how each has fared, its schedules and its settings. With the query `job_type`, it shows the
+//! The page of the job types: how each has fared, and its settings. With the query `job_type`, it shows the
 //! charts of that one type.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,13 +11,12 @@ use serde::Deserialize;
 use sqlx::PgPool;
 
 use super::chart::Chart;
-use super::parts::{absolute, badge, live, longest_wait, relative};
+use super::parts::{live, longest_wait, relative};
 use super::period::{Choice, Period};
 use crate::api::filter::{Filter, type_link};
 use crate::api::format::{at_least, duration, milliseconds, number};
-use crate::api::jobs::{JobList, ListedJob};
 use crate::api::page::{address, keyed_table};
-use crate::api::schedules::{self, Scheduled};
+use crate::api::schedules::ScheduleFilter;
 use crate::api::state::Counts;
 use crate::api::type_counts::{self, TypeCounts};
 use crate::api::{Problem, pipeline};
@@ -55,7 +54,6 @@ pub async fn show(
         @if let Some(coverage) = coverage {
             p.quiet { "Counts updated " (relative(coverage.end, now)) ". Wait and run times cover successful jobs only." }
         }
-        (schedules(&db, &types, now).await?)
         @if !types.is_empty() { h2 { "Settings" } (settings(&types)) }
     };
     Ok(live(title, now, &body))
@@ -78,6 +76,7 @@ async fn of_one(
                 @for state in [JobState::Running, JobState::Retrying, JobState::Dead] {
                     a href=(address(&list(Some(state)))) { (state.as_str()) }
                 }
+                a href=(address(&ScheduleFilter::of_type(name).link())) { "schedules" }
             }
             (Chart::of_type(&counted, coverage, now, period))
         }
@@ -125,44 +124,6 @@ fn times(times: Waited) -> Markup {
             span.nowrap { (milliseconds(mean)) } " " small.nowrap { (milliseconds(times.longest_ms)) " at most" }
         } @else { "–" }
     }
-}
-
-async fn schedules(db: &PgPool, types: &[Known], now: DateTime<Utc>) -> Result<Markup, Problem> {
-    let all: Vec<_> = Scheduled::all(types).collect();
-    if all.is_empty() {
-        return Ok(html! {});
-    }
-    let job_ids = schedules::last_jobs(db, &all, now).await?;
-    let jobs =
-        JobList::of_ids(db, &job_ids.iter().flatten().map(String::as_str).collect::<Vec<_>>()).await?.jobs;
-    let rows = all.iter().zip(&job_ids).map(|(schedule, job_id)| {
-        let job = jobs.iter().find(|job| Some(&job.job_id) == job_id.as_ref());
-        let next = schedule.next_after(now).filter(|_| schedule.of.is_running);
-        let cells = [
-            html! { span.text { (schedule.of.job_type) } },
-            html! { code { (schedule.expression()) } },
-            last_tick(schedule, job, now),
-            html! { @if let Some(tick) = next { (relative(tick, now)) br; small { (absolute(tick)) } } @else { "–" } },
-        ];
-        (None, cells)
-    });
-    Ok(
-        html! { h2 #schedules { "Schedules" } (keyed_table(["Type", "Schedule", "Last tick", "Next tick"], rows)) },
-    )
-}
-
-fn last_tick(schedule: &Scheduled, job: Option<&ListedJob>, now: DateTime<Utc>) -> Markup {
-    let Some(tick) = schedule.last_until(now) else { return html! { "–" } };
-    let outcome = match job {
-        Some(job) => html! { a href={ (address("/pipeline/jobs/")) (job.job_id) } { (badge(job)) } },
-        None if schedule.skipped_tick() == Some(tick) => html! { span.badge.bad { "skipped" } },
-        None if schedule.next_to_enqueue().is_some_and(|next| next <= tick) => {
-            html! { span.badge.warn { "not enqueued yet" } }
-        }
-        // There is no job to show: the schedule was added after the time `tick`, or the job for that time has been deleted.
-        None => return html! { "–" },
-    };
-    html! { (relative(tick, now)) " " (outcome) br; small { (absolute(tick)) } }
 }
 
 fn settings(types: &[Known]) -> Markup {

@@ -7,6 +7,7 @@ use sqlx::PgPool;
 use super::Moment;
 use super::deploys::{self, Disagreement};
 use super::failing_worker::FailingWorker;
+use super::stored_schedules::{self, Troubled};
 use crate::Error;
 use crate::api::groups::Blocked;
 use crate::api::lock::{Blocking, Lock};
@@ -40,6 +41,7 @@ pub struct Evidence<'a> {
     pub disagreements: Vec<Disagreement>,
     pub failing_queues: Vec<FailingQueue>,
     pub lagging_sequences: Vec<String>,
+    pub troubled_schedules: Vec<Troubled>,
 }
 
 impl<'a> Evidence<'a> {
@@ -60,6 +62,7 @@ impl<'a> Evidence<'a> {
             disagreements: deploys::disagreements(db).await?,
             failing_queues: failing::queues(db).await?,
             lagging_sequences: deploys::lagging_sequences(db).await?,
+            troubled_schedules: stored_schedules::read(db).await?,
             failing,
             failing_workers,
             blocked_groups,

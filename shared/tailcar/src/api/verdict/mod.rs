@@ -7,8 +7,8 @@
 //!   jobs of each type are late, and [`jobs`] writes the findings for them.
 //! - [`consumer`] notices a function that finishes nothing, and [`failing_worker`] a worker that has most of the failures.
 //! - [`destination`] reports what stops a whole destination.
-//! - [`database`], [`dead`], [`deploys`], [`workers`], [`receiving`], [`ticks`] and [`housekeeping`] check what is not about an
-//!   unfinished job.
+//! - [`database`], [`dead`], [`deploys`], [`workers`], [`receiving`], [`ticks`], [`stored_schedules`] and [`housekeeping`] check
+//!   what is not about an unfinished job.
 //!
 //! Where one fault would lead to several findings, only the finding about the cause is shown, and those about its symptoms are
 //! not.
@@ -25,6 +25,7 @@ mod jobs;
 mod lateness;
 mod moment;
 mod receiving;
+mod stored_schedules;
 mod ticks;
 mod workers;
 
@@ -80,6 +81,8 @@ pub enum Kind {
     Stalled,
     Growing,
     Behind,
+    FailingSchedule,
+    OverdueSchedule,
     SkippedTick,
     DeadJobs,
     Quarantine,
@@ -117,6 +120,8 @@ impl Kind {
             | DeadJobs
             | Sequence
             | Self::BadPayload
+            | Self::FailingSchedule
+            | Self::OverdueSchedule
             | Self::CannotReceive => Severity::Error,
             _ => Severity::Warning,
         }
@@ -128,8 +133,9 @@ impl Kind {
 pub struct Finding {
     pub severity: Severity,
     /// `locked`, `database`, `blocked`, `paused`, `cannot_start`, `no_worker`, `crashing`, `suspects`, `failing`, `interrupted`,
-    /// `no_handler`, `bad_payload`, `long_running`, `growing`, `stalled`, `behind`, `skipped_tick`, `blocked_group`, `dead_jobs`,
-    /// `quarantine`, `reconciler`, `retention`, `old_snapshot`, `cannot_receive`, `failing_worker`, `disagreement` or `sequence`.
+    /// `no_handler`, `bad_payload`, `long_running`, `growing`, `stalled`, `behind`, `failing_schedule`, `overdue_schedule`,
+    /// `skipped_tick`, `blocked_group`, `dead_jobs`, `quarantine`, `reconciler`, `retention`, `old_snapshot`, `cannot_receive`,
+    /// `failing_worker`, `disagreement` or `sequence`.
     #[schema(value_type = String)]
     pub kind: Kind,
     pub destination: Option<String>,
@@ -192,6 +198,7 @@ pub(super) async fn findings(
     findings.extend(evidence.failing_workers.iter().map(FailingWorker::finding));
     findings.extend(receiving::findings(&evidence));
     findings.extend(ticks::skipped(&evidence));
+    findings.extend(evidence.troubled_schedules.iter().map(|each| each.finding(evidence.now)));
     findings.extend(deploys::findings(&evidence));
     findings.extend(housekeeping::findings(&evidence, &findings));
     findings.sort_by_key(|finding| finding.severity);

@@ -4,12 +4,13 @@
 use chrono::TimeDelta;
 
 use super::{Evidence, Finding, Kind};
-use crate::api::filter::type_link;
-use crate::api::schedules::Scheduled;
+use crate::api::schedules::{ScheduleFilter, Scheduled};
 
 /// The shortest and the longest time for which a skipped tick is reported. An operator has no way to dismiss the report, so it
 /// ends by itself at the schedule's next tick, but within these bounds.
-const SHOWN: (TimeDelta, TimeDelta) = (TimeDelta::minutes(15), TimeDelta::days(1));
+pub const SHOWN: (TimeDelta, TimeDelta) = (TimeDelta::minutes(15), TimeDelta::days(1));
+pub const ADVICE: &str = "No worker or reconciler ran in time, so no job was enqueued for this tick, and possibly for earlier ones. If \
+                          that work is still needed, enqueue it. This warning clears after the next tick, or after a day at most.";
 
 pub fn skipped(evidence: &Evidence) -> Vec<Finding> {
     Scheduled::all(&evidence.types).filter_map(|schedule| of_schedule(&schedule, evidence)).collect()
@@ -20,10 +21,14 @@ fn of_schedule(schedule: &Scheduled, evidence: &Evidence) -> Option<Finding> {
     let tick = schedule.skipped_tick()?;
     (age < SHOWN.0 || schedule.last_until(evidence.now) == Some(tick)).then(|| {
         let (job_type, expression) = (&schedule.of.job_type, schedule.expression());
-        let summary = format!("The schedule `{expression}` of {job_type} skipped its tick at {}", tick.format("%F %T UTC"));
-        let advice = "No worker or reconciler ran in time, so no job was enqueued for this tick, and possibly for earlier ones. If \
-                      that work is still needed, enqueue it. This warning clears after the next tick, or after a day at most.";
-        let finding = Finding::new(Kind::SkippedTick, summary, advice);
-        finding.in_destination(&schedule.of.destination).of_type(job_type).linking(type_link(job_type))
+        let summary = format!(
+            "The schedule `{expression}` of {job_type} skipped its tick at {}",
+            tick.format("%F %T UTC")
+        );
+        let finding = Finding::new(Kind::SkippedTick, summary, ADVICE);
+        finding
+            .in_destination(&schedule.of.destination)
+            .of_type(job_type)
+            .linking(ScheduleFilter::of_type(job_type).link())
     })
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use sqlx::{PgConnection, PgExecutor, PgPool};
 
 use super::order::{Order, Selection};
-use super::wire::{Outcome, Report};
+use super::wire::{Action, Outcome, Report};
 use crate::Error;
 use crate::fault::FaultPoint;
 
@@ -27,6 +27,10 @@ pub(super) const LOCK: i64 = i64::from_be_bytes(*b"tailcopy");
 /// The most duplicates (jobs that do the same work because of copying) that a report warns of, each in a sentence. That many fill
 /// about one screen of a terminal.
 const NAMED_MAX: usize = 20;
+
+const SKIPPED: &str = "Such jobs are skipped, so that their work is not done twice. If the work is still needed, redrive the job by \
+                       its id or key. Otherwise dismiss it.";
+const TAKEN: &str = "Redriving such a job can do its work twice.";
 
 #[derive(Debug)]
 pub(super) struct Duplicate {
@@ -111,18 +115,26 @@ pub(super) async fn notes_on_redrive(
     order: &Order,
     report: &Report,
 ) -> Result<Vec<String>, Error> {
-    const SKIPPED: &str = "Such jobs are skipped, so that their work is not done twice. If the work is still needed, redrive the \
-                           job by its id or key. Otherwise dismiss it.";
-    const TAKEN: &str = "Redriving such a job can do its work twice.";
-    let ids_with = |outcome| report.with(outcome).iter().map(|entry| entry.name().to_owned()).collect();
     let (job_ids, advice): (Vec<String>, _) = match &order.selection {
-        Selection::Ids(_) => (ids_with(Outcome::Redriven), TAKEN),
-        Selection::Preview(_) => (ids_with(Outcome::Changed), SKIPPED),
+        Selection::Ids(_) => (ids_with(report, Outcome::Redriven), TAKEN),
+        Selection::Preview(_) => return notes_on_result(db, report).await,
         Selection::Filter { filter, .. } => {
             (filter.dead_jobs(db, Some(&dead_with_duplicates(db).await?), &[], i64::MAX).await?, SKIPPED)
         }
     };
     notes(db, &job_ids, advice).await
+}
+
+/// Returns the warnings for an action that has carried out a preview. They name the duplicates for which a redrive skipped jobs.
+pub(crate) async fn notes_on_result(db: &PgPool, report: &Report) -> Result<Vec<String>, Error> {
+    if report.action != Action::Redrive || report.with(Outcome::Changed).is_empty() {
+        return Ok(Vec::new());
+    }
+    notes(db, &ids_with(report, Outcome::Changed), SKIPPED).await
+}
+
+fn ids_with(report: &Report, outcome: Outcome) -> Vec<String> {
+    report.with(outcome).iter().map(|entry| entry.name().to_owned()).collect()
 }
 
 /// Returns a sentence for each job that does the same work as one of `job_ids` because of copying, followed by `advice`. If there

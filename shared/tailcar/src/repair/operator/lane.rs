@@ -46,11 +46,12 @@ pub async fn pause(
             update tailcar_outbox.lane
                set pause_count = 1, paused_until = coalesce(now() + make_interval(secs => $4), '9999-06-01Z'), paused_by = $2
              where destination = $1
-            returning destination, paused_until as until
+            returning destination, paused_until as until,
+                      (select paused_until from tailcar_outbox.lane where destination = $1 and paused_until > now()) as replaced
         )
         insert into tailcar_outbox.operator_action (action, who, why, dry_run, selection, result)
         values ('PAUSE', $2, $3, false, jsonb_build_object('destination', $1, 'seconds', $4),
-                coalesce((select jsonb_build_object('paused', jsonb_build_array(paused)) from paused),
+                coalesce((select jsonb_build_object('paused', jsonb_strip_nulls(jsonb_build_array(paused))) from paused),
                          jsonb_build_object('missing', array[$1])))
         returning action_id, result as "result: Json<Outcomes>"
         "#,

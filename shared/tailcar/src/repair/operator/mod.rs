@@ -19,6 +19,7 @@ pub mod lane;
 pub mod order;
 pub mod privileged;
 pub mod redrive;
+pub(crate) mod released;
 mod request;
 pub mod run_now;
 mod select;
@@ -38,6 +39,8 @@ use self::wire::{Action, Report, Request};
 use crate::process::function::is_watched;
 
 pub use copies::ReportWithNotes;
+#[cfg(feature = "_pages")]
+pub(crate) use copies::notes_on_result;
 pub use request::{BadRequest, OperatorRequest, read};
 
 const ONLY_DRY_RUNS: &str =
@@ -95,6 +98,7 @@ pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<Repo
     let (action, who) = (request.action, request.who.clone());
     let request = OperatorRequest::of(request)?;
     refuse_unknown_preview(db, &request).await?;
+    refuse_rate_during_pause(db, &request).await?;
     let report = match &request {
         OperatorRequest::Inspect { .. } => {
             return Err(BadRequest("inspect changes nothing".to_owned()).into());
@@ -113,6 +117,9 @@ pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<Repo
     info!(action.id = report.action_id, dry_run = report.dry_run, who, "{noun} ordered");
     let notes = match &request {
         OperatorRequest::Redrive { order, .. } => notes_on_redrive(db, order, &report).await,
+        OperatorRequest::Dismiss { .. } | OperatorRequest::Cancel { .. } if report.dry_run => {
+            released::notes(db, &report).await
+        }
         _ => Ok(vec![]),
     };
     // If the notes cannot be read, a dry run fails, since it must not lack its warnings. A real action succeeds without them: its
@@ -147,6 +154,16 @@ async fn refuse_unknown_preview(db: &PgPool, request: &OperatorRequest) -> Resul
         Some(_) => Ok(()),
         None => Err(BadRequest(format!("{id} is not a preview of this action")).into()),
     }
+}
+
+async fn refuse_rate_during_pause(db: &PgPool, request: &OperatorRequest) -> Result<(), Error> {
+    if let OperatorRequest::Redrive { order, rate: Some(_) } = request
+        && let Some(name) = hazards::paused_destination(db, order).await?
+    {
+        let why = "so the jobs would all start when the pause ends, whatever the rate";
+        return Err(BadRequest(format!("{name} is paused, {why}: resume it first")).into());
+    }
+    Ok(())
 }
 
 async fn inspect_jobs(db: &PgPool, job_ids: &[crate::job::JobId]) -> Result<Value, Error> {

@@ -249,6 +249,9 @@ pub enum Entry {
     Pause {
         destination: String,
         until: String,
+        /// The end of the pause that this one has replaced.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        replaced: Option<String>,
     },
 }
 

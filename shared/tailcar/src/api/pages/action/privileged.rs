@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use sqlx::PgPool;
 
 use super::{listing, result};
-use crate::api::format::{label, plural};
+use crate::api::format::{label, outcome, plural};
 use crate::api::page;
 use crate::api::page::address;
 use crate::api::pages::parts::{confirmation, job_link};
@@ -36,17 +36,18 @@ pub fn editor(job_id: &str, payload: &str, error: Option<&str>) -> Markup {
     page("Copy", &body)
 }
 
-pub async fn of_report(db: &PgPool, report: &Report, payload: Option<&str>) -> Markup {
+pub async fn preview(db: &PgPool, report: &Report, payload: Option<&str>) -> Markup {
+    page(&label(report.action.as_str()), &of_report(db, report, payload).await)
+}
+
+pub(super) async fn of_report(db: &PgPool, report: &Report, payload: Option<&str>) -> Markup {
     let (action, done) = (report.action.as_str(), report.action.done());
     let jobs = plural(report.done().len(), "job");
     let command = format!("{} {jobs}", label(action));
     let notes = html! { @for note in &report.notes { p.text { (note) } } };
     let mut skipped = Vec::new();
-    for (outcome, job_ids) in report.left_alone() {
-        skipped.push((
-            outcome.replace('_', " "),
-            listing(db, job_ids.iter().map(String::as_str).collect()).await,
-        ));
+    for (name, job_ids) in report.left_alone() {
+        skipped.push((outcome(name), listing(db, job_ids.iter().map(String::as_str).collect()).await));
     }
     let shown = match (report.action, report.dry_run) {
         (_, true) => report.done(),
@@ -54,7 +55,7 @@ pub async fn of_report(db: &PgPool, report: &Report, payload: Option<&str>) -> M
         (Action::Delete, false) => &[],
     };
     let listing = listing(db, shown.iter().map(String::as_str).collect()).await;
-    let body = html! {
+    html! {
         @if report.done().is_empty() {
             (result("info", &format!("No jobs {done}"), &notes))
         } @else if report.dry_run {
@@ -70,6 +71,5 @@ pub async fn of_report(db: &PgPool, report: &Report, payload: Option<&str>) -> M
         }
         (listing)
         @for (outcome, listing) in skipped { h2 { "Skipped: " (outcome) } (listing) }
-    };
-    page(&label(action), &body)
+    }
 }

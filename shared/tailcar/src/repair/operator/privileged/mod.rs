@@ -3,7 +3,7 @@
 //! Each action has two steps: a preview, which changes no job, and its confirmation. A step is one call of an SQL function, which
 //! also writes the audit log.
 
-mod notes;
+pub(crate) mod notes;
 mod permission;
 mod wire;
 

@@ -34,9 +34,14 @@ pub(super) fn of(report: &Report, facts: &Value, has_payload: bool) -> Vec<Strin
         (Action::Delete, ..) => of_deletion(report.dry_run, facts),
         (Action::Copy, ..) => of_copy(facts, has_payload),
     };
-    let advice = ADVICE.into_iter().filter(|(outcome, _)| !report.with(outcome).is_empty());
-    notes.extend(advice.map(|(_, advice)| advice.to_owned()));
+    notes.extend(advice(report));
     notes
+}
+
+/// Returns the advice about the jobs that the action in `report` has left alone.
+pub(crate) fn advice(report: &Report) -> Vec<String> {
+    let advice = ADVICE.into_iter().filter(|(outcome, _)| !report.with(outcome).is_empty());
+    advice.map(|(_, advice)| advice.to_owned()).collect()
 }
 
 fn of_deletion(is_preview: bool, facts: &Value) -> Vec<String> {

@@ -31,7 +31,7 @@ async fn stopped_worker_is_missed_only_once_a_tick_is_due(db: PgPool) {
 
     expect_problem(&db, &["no_worker: No worker runs calls, and a tick of call has been due", "), stopped "])
         .await;
-    assert!(get(&tailcar::api::direct(db.clone()), "/pipeline/types").await.contains("not enqueued yet"));
+    assert!(get(&tailcar::api::direct(db.clone()), "/pipeline/schedules").await.contains("not enqueued yet"));
 }
 
 #[testkit::test(OwnSchema)]
@@ -42,7 +42,7 @@ async fn skipped_tick_and_expired_tick_each_name_their_schedule(db: PgPool) {
 
     let skipped = format!("skipped_tick: The schedule `{}` of report skipped its tick at ", *YEARLY);
     let problem = expect_problem(&db, &[&skipped, "-01 03:00:00", "after a day at most"]).await;
-    assert!(get(&worker.router, "/pipeline/types").await.contains(">skipped<"));
+    assert!(get(&worker.router, "/pipeline/schedules").await.contains(">skipped<"));
     execute(&db, "update tailcar_schedule set skipped_at = skipped_at - interval '1 day'").await;
     expect_cure(&db, "skipped_tick", &problem).await;
 

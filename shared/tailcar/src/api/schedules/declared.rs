@@ -1,12 +1,14 @@
-//! The schedules that pipelines have declared. A *tick* is one of the times at which a schedule enqueues a job.
+//! The schedules that pipelines have declared in their code.
 
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
 
+use super::ListedSchedule;
 use crate::Error;
 use crate::database::job_types::Known;
 use crate::fault::FaultPoint;
 use crate::job::tick;
+use crate::periodic::Schedule;
 
 /// One schedule of a job type.
 pub struct Scheduled<'a> {
@@ -28,12 +30,16 @@ impl<'a> Scheduled<'a> {
         self.text.trim_start_matches("CRON_TZ=UTC ")
     }
 
+    pub(super) fn zone_and_cron(&self) -> (&'a str, &'a str) {
+        self.text.strip_prefix("CRON_TZ=").and_then(|text| text.split_once(' ')).unwrap_or(("UTC", self.text))
+    }
+
     pub fn next_after(&self, time: DateTime<Utc>) -> Option<DateTime<Utc>> {
-        ticks_around(self.text, time).1
+        self.text.parse::<Schedule>().ok()?.next_after(time)
     }
 
     pub fn last_until(&self, time: DateTime<Utc>) -> Option<DateTime<Utc>> {
-        ticks_around(self.text, time).0
+        self.text.parse::<Schedule>().ok()?.last_until(time)
     }
 
     /// Returns the schedule's first time for which no job has been enqueued yet.
@@ -48,9 +54,40 @@ impl<'a> Scheduled<'a> {
     }
 }
 
+/// Describes `schedules` for a list, apart from the states of their last jobs.
+pub(super) async fn listed(
+    db: &PgPool,
+    schedules: &[Scheduled<'_>],
+    now: DateTime<Utc>,
+) -> Result<Vec<ListedSchedule>, Error> {
+    let describe = |(schedule, last_job_id): (&Scheduled<'_>, Option<String>)| {
+        let ((zone, cron), tick) = (schedule.zone_and_cron(), schedule.last_until(now));
+        let last_state = match tick {
+            Some(tick) if schedule.skipped_tick() == Some(tick) => Some("skipped"),
+            Some(tick) if schedule.next_to_enqueue().is_some_and(|next| next <= tick) => Some("not_enqueued"),
+            _ => None,
+        };
+        ListedSchedule {
+            job_type: schedule.of.job_type.clone(),
+            key: None,
+            cron: cron.to_owned(),
+            zone: zone.to_owned(),
+            group: None,
+            next_tick: schedule.next_after(now).filter(|_| schedule.of.is_running),
+            // With neither, the schedule was added after that tick, or the tick's job has been deleted.
+            last_tick: tick.filter(|_| last_state.is_some() || last_job_id.is_some()),
+            last_job_id,
+            last_state,
+            last_error: None,
+            error: None,
+        }
+    };
+    Ok(schedules.iter().zip(last_jobs(db, schedules, now).await?).map(describe).collect())
+}
+
 /// Returns, for each of `schedules`, the id of the job that was enqueued for its last scheduled time up to `now`. An entry is
 /// `None` if no such job exists.
-pub async fn last_jobs(
+async fn last_jobs(
     db: &PgPool,
     schedules: &[Scheduled<'_>],
     now: DateTime<Utc>,
@@ -69,17 +106,4 @@ pub async fn last_jobs(
         &keys as &[Option<String>],
     );
     Ok(job_ids.fetch_all(db).fault_point("pipeline::last_ticks").await?)
-}
-
-/// Returns the last time at which the cron `schedule` fires up to `time`, and the first time after it.
-#[cfg(feature = "worker")]
-fn ticks_around(schedule: &str, time: DateTime<Utc>) -> (Option<DateTime<Utc>>, Option<DateTime<Utc>>) {
-    let Ok(schedule) = schedule.parse::<crate::periodic::Schedule>() else { return (None, None) };
-    (schedule.last_until(time), schedule.next_after(time))
-}
-
-/// Returns no times, since a build without the feature `worker` cannot parse a cron schedule.
-#[cfg(not(feature = "worker"))]
-fn ticks_around(_: &str, _: DateTime<Utc>) -> (Option<DateTime<Utc>>, Option<DateTime<Utc>>) {
-    (None, None)
 }
