@@ -17,8 +17,8 @@ from django.test import TestCase, override_settings
 from django.utils import timezone, translation
 from shop.models import Order
 from tailcar.django import Django
-from tailcar.django.tasks import Backend, add_tasks, cancel, death, options
-from tailcar.django.testing import published, queued, run_queued
+from tailcar.django.tasks import Backend, add_tasks, cancel, death, get_schedule, options, schedule, unschedule
+from tailcar.django.testing import fire_schedule, published, queued, run_queued
 
 if django.VERSION >= (6, 0):
     from django.tasks import signals, task
@@ -113,6 +113,30 @@ class Tasks(TestCase):
             raise KeyError
 
         self.assertEqual(queued(), [])
+
+    def test_stored_schedule_fires_the_task_with_its_arguments_until_it_is_removed(self):
+        self.assertEqual(schedule(plain, ["weekly"], {"then": "raise"}, key="acme", cron="0 9 * * MON"), "created")
+        self.assertEqual(queued(), [])
+
+        tick = fire_schedule(plain, "acme")
+
+        self.assertEqual((f"{tick:%a %H:%M %Z}", [str(each.error) for each in run_queued(pipeline)]), ("Mon 09:00 UTC", ["weekly"]))
+        self.assertEqual(get_schedule(plain, "acme").payload.args, ["weekly"])
+        self.assertEqual((unschedule(plain, "acme"), get_schedule(plain, "acme")), ("removed", None))
+
+    def test_schedule_that_could_not_be_kept_is_refused_and_breaks_no_transaction(self):
+        for error, scheduled, args, cron in [
+            (tailcar.InvalidSchedule, plain, ["a"], "0 25 * * *"),
+            (ValueError, plain.using(queue_name="spare"), ["a"], "0 9 * * *"),
+            (ValueError, plain.using(run_after=timezone.now()), ["a"], "0 9 * * *"),
+            (tailcar.PayloadError, plain, [{1: 2}], "0 9 * * *"),
+            (TypeError, plain, "a", "0 9 * * *"),
+            (TypeError, plain.func, ["a"], "0 9 * * *"),
+        ]:
+            with self.assertRaises(error):
+                schedule(scheduled, args, key="acme", cron=cron)
+
+        self.assertIsNone(get_schedule(plain, "acme"))
 
     def test_only_a_task_that_is_not_atomic_keeps_its_rows_when_it_fails(self):
         plain.enqueue("kept", then="raise")

@@ -83,7 +83,7 @@ def manage(tmp_path, outbox):
 
 
 def test_tasks_are_listed_and_run_inside_a_test_case(manage):
-    assert "Ran 19 tests" in manage("test", "shop")
+    assert "Ran 22 tests" in manage("test", "shop")
 
 
 def test_migrate_installs_as_the_assumed_role_and_later_applies_what_is_missing(manage, outbox, tmp_path):

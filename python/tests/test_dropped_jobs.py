@@ -21,12 +21,17 @@ JOBS = "select count(*) from tailcar_outbox.job"
 @pytest.fixture(params=["psycopg", "psycopg2"])
 def engine(request, outbox):
     outbox.add("known")
+    WORK.schedule(outbox.db, Work(), key="known", cron="0 9 * * *")
     outbox.db.execute("insert into effect (job_id) values ('')")
     yield (engine := sa.create_engine(url_for(request.param, outbox.url)))
     engine.dispose()
 
 
 def run(db, steps):
+    def bad_schedule():
+        with pytest.raises(tailcar.InvalidSchedule):
+            WORK.schedule(db, Work(), key="new", cron="often")
+
     savepoints = []
     actions = {
         "enqueue": lambda: WORK.enqueue(db, Work()),
@@ -36,6 +41,11 @@ def run(db, steps):
         "cancel": lambda: WORK.cancel(db, "known"),
         "cancel_unknown": lambda: WORK.cancel(db, "unknown"),
         "reschedule": lambda: WORK.reschedule(db, "known", datetime(2100, 1, 1, tzinfo=timezone.utc)),
+        "schedule": lambda: WORK.schedule(db, Work(), key="new", cron="0 9 * * *"),
+        "same_schedule": lambda: WORK.schedule(db, Work(), key="known", cron="0 9 * * *"),
+        "bad_schedule": bad_schedule,
+        "unschedule": lambda: WORK.unschedule(db, "known"),
+        "get_schedule": lambda: WORK.get_schedule(db, "known"),
         "read": lambda: WORK.state(db, "known"),
         "lock": lambda: db.execute(sa.select(Effect).with_for_update()).all(),
         "add": lambda: db.add(Effect(job_id="")),
@@ -49,7 +59,7 @@ def run(db, steps):
 
 
 DROPS = [
-    *("enqueue", "enqueue_all", "publish", "cancel", "reschedule"),
+    *("enqueue", "enqueue_all", "publish", "cancel", "reschedule", "schedule", "unschedule"),
     "insert commit read enqueue",
     "lock enqueue",
     "enqueue rollback enqueue",
@@ -58,7 +68,7 @@ DROPS = [
     "enqueue savepoint insert undo",
 ]
 CORRECT = [
-    *("read", "repeat", "lock repeat", "cancel_unknown"),
+    *("read", "repeat", "lock repeat", "cancel_unknown", "same_schedule", "bad_schedule", "get_schedule"),
     "enqueue insert commit read",
     "enqueue rollback read",
     "savepoint enqueue undo lock",

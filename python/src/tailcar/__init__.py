@@ -23,9 +23,22 @@ from ._connections.login import connection_parameters
 from ._enqueuing.events import publish, publish_async
 from ._enqueuing.job_type import JobState, JobType
 from ._enqueuing.request import Enqueued, JobRequest, enqueue_all, enqueue_all_async
+from ._enqueuing.schedule import Schedule
 from ._enqueuing.trace import trace_with
 from ._enqueuing.wake import wake, wake_async
-from ._errors import Busy, Conflict, Error, GroupBusy, Later, PayloadError, Permanent, Retry, SchemaTooOld, Uncommitted
+from ._errors import (
+    Busy,
+    Conflict,
+    Error,
+    GroupBusy,
+    InvalidSchedule,
+    Later,
+    PayloadError,
+    Permanent,
+    Retry,
+    SchemaTooOld,
+    Uncommitted,
+)
 from ._handler import Death, Job
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
@@ -39,6 +52,7 @@ __all__ = [
     "Enqueued",
     "Error",
     "GroupBusy",
+    "InvalidSchedule",
     "Job",
     "JobRequest",
     "JobState",
@@ -49,6 +63,7 @@ __all__ = [
     "Pipeline",
     "ReceivedMessage",
     "Retry",
+    "Schedule",
     "SchemaTooOld",
     "StopSignal",
     "Uncommitted",

@@ -22,6 +22,18 @@ class Conflict(Error):
     """The request differs from the job with its key, or your service has cancelled that job. The transaction can go on."""
 
 
+class InvalidSchedule(Error, ValueError):
+    """A schedule was refused, with a message that a settings page can show. The transaction can go on."""
+
+    def __init__(self, argument: str, message: str) -> None:
+        super().__init__(argument, message)
+        self.argument = argument
+        """Which argument is wrong: `cron`, `zone`, `key`, `group` or `payload`."""
+
+    def __str__(self) -> str:
+        return str(self.args[1])
+
+
 class Uncommitted(Error):
     """A SQLAlchemy session was closed without a commit or a rollback, and its only changes were Tailcar's, such as a job."""
 
@@ -114,3 +126,8 @@ def explaining_old_schema() -> Iterator[None]:
                 "with a tailcar-cli at least as new as the library"
             ) from error
         raise
+
+
+def lost_rows(how: str) -> Permanent:
+    # A retry would lose the rows again, and repeat the handler's other effects.
+    return Permanent("UNCOMMITTED", f"{how}, so its changes were lost: call commit() first, or rollback() to discard them")

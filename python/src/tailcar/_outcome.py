@@ -1,10 +1,15 @@
 """The statements and the result types that the two test helpers, `tailcar.testing` and `tailcar.django.testing`, share."""
 
 import json
+import subprocess
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from datetime import datetime, timezone
 from typing import Any
 
-from ._enqueuing.job_type import JobState
+from ._command import find_command
+from ._enqueuing.job_type import JobState, JobType
+from ._errors import Error
 from ._pipeline import Pipeline
 
 STATE = "select tailcar_outbox.tailcar_job_state(%s)"
@@ -30,6 +35,11 @@ PUBLISHED = """select coalesce(json_agg(json_build_array(body, coalesce(attribut
                                         order by sequence), '[]')::text
                  from tailcar_outbox.integration_event
                 where destination = %s"""
+# Selects a stored schedule's expression and zone, and the time after which its next tick comes.
+SCHEDULE = """select cron, zone, greatest(enqueued_until, now())
+                from tailcar_outbox.tailcar_stored_schedule
+               where job_type = %s and key = %s and ends_at = 'infinity'"""
+FIRE = "select tailcar_outbox.tailcar_fire_schedule(%s, %s, %s, %s, %s::integer, %s::integer * interval '1 s')"
 
 
 @dataclass(frozen=True)
@@ -56,3 +66,16 @@ def declarations(pipeline: Pipeline[Any]) -> str:
     failure_types = {each["job_type"]: each["failure_type"] for each in pipeline._failure_jobs}
     handlers = pipeline._handlers.items()
     return json.dumps([handler.describe() | {"failure_type": failure_types.get(name)} for name, handler in handlers])
+
+
+def fire(first_row: Callable[[str, list[object]], Sequence[Any]], job_type: JobType[Any], key: str) -> datetime:
+    """Enqueues the job of a stored schedule's next tick, and returns that tick. `first_row` runs a statement."""
+    if not (schedule := first_row(SCHEDULE, [job_type.name, key])):
+        raise Error(f"{job_type.name} has no schedule with the key {key!r}")
+    if not (command := find_command()):
+        raise Error("only the tailcar command can evaluate a cron expression: install tailcar-cli")
+    cron, zone, after = schedule
+    seconds = subprocess.check_output([command, "next-tick", "--", cron, zone, str(int(after.timestamp()))])
+    tick = datetime.fromtimestamp(int(seconds), timezone.utc)
+    first_row(FIRE, [job_type.name, key, tick, job_type.destination, job_type._max_attempts, job_type._max_age])
+    return tick

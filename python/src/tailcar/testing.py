@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, nullcontext
 from contextvars import copy_context
 from datetime import datetime, timezone
-from functools import cache
+from functools import cache, partial
 from typing import Any, Protocol, TypeVar
 
 import pytest
@@ -29,7 +29,7 @@ from ._enqueuing.job_type import JobType
 from ._enqueuing.request import enqueuing
 from ._errors import Error
 from ._handler import Handler
-from ._outcome import DECLARE, MESSAGE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations
+from ._outcome import DECLARE, MESSAGE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations, fire
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
 from ._running.claim import Claim
@@ -54,7 +54,7 @@ QUEUED = f"""select job_id, {MESSAGE}, destination
              order by sequence
              limit 1"""
 END_LEASE = "update tailcar_outbox.outbox set lease_until = now() where job_id = %s and status = 'CLAIMED'"
-CLEAR = "delete from tailcar_outbox.job; delete from tailcar_outbox.integration_event; delete from tailcar_outbox.lane"
+CLEAR = "".join(f"delete from tailcar_outbox.{name};" for name in ("job", "integration_event", "lane", "tailcar_stored_schedule"))
 
 
 class Jobs:
@@ -132,6 +132,10 @@ class Jobs:
         [events] = self._consumer.database.call(PUBLISHED, [queue], patience=0)
         return [PublishedEvent(*fields) for fields in json.loads(events)]
 
+    def fire_schedule(self, job_type: JobType[Any], key: str) -> datetime:
+        """Enqueues the job of a stored schedule's next tick for `run_queued`, and returns that tick. Each call takes the next."""
+        return fire(partial(self._consumer.database.call, patience=0), job_type, key)
+
     def run_queued(self) -> list[Outcome]:
         """Delivers each job that is due and has never run, oldest first, and then the jobs that those enqueue.
 
@@ -145,7 +149,7 @@ class Jobs:
         return list(outcomes.values())
 
     def clear(self) -> None:
-        """Deletes all jobs, events and pauses. A tool that empties your own tables between tests does not touch the outbox's."""
+        """Deletes all jobs, events, schedules and pauses. A tool that empties your own tables does not touch the outbox's."""
         self._consumer.database.connection().execute(CLEAR)
 
     def _enqueue(self, job_type: JobType[P], payload: P, key: str | None = None, group: str | None = None) -> str:
@@ -220,6 +224,9 @@ class AsyncJobs:
 
     async def published(self, queue: str) -> list[PublishedEvent]:
         return await self._call(lambda: self._jobs.published(queue))
+
+    async def fire_schedule(self, job_type: JobType[Any], key: str) -> datetime:
+        return await self._call(lambda: self._jobs.fire_schedule(job_type, key))
 
     async def run_queued(self) -> list[Outcome]:
         return await self._call(self._jobs.run_queued)

@@ -1,14 +1,16 @@
-"""`JobType`, through which a service enqueues, cancels, reschedules and looks up the jobs of one kind."""
+"""`JobType`, through which a service enqueues, cancels, reschedules and looks up the jobs of one kind, and stores schedules."""
 
 import math
 import re
 from datetime import datetime, timedelta
 from typing import Any, Generic, Literal, TypeVar
+from zoneinfo import ZoneInfo
 
 from . import trace as _trace
 from .call import Call
 from .payload import Codec
 from .request import Enqueued, JobRequest, enqueuing
+from .schedule import REMOVE, Schedule, Scheduling, Unscheduling, getting, setting
 
 P = TypeVar("P")
 
@@ -160,6 +162,40 @@ class JobType(Generic[P]):
         """`state` for an asynchronous connection or session."""
         state: JobState | None = await self._about(key, STATE).run_async(db)
         return state
+
+    def schedule(
+        self, db: object, payload: P, *, key: str, cron: str, zone: str | ZoneInfo = "UTC", group: str | None = None
+    ) -> Scheduling:
+        """Creates or replaces the schedule with `key`. From the commit on, each tick of `cron` in `zone` gets one job.
+
+        Raises `InvalidSchedule` for a bad expression or zone. The jobs get their destination and attempts from the pipeline that
+        handles this type.
+        """
+        return setting(self.name, self._codec, payload, key, cron, zone, group).run(db)
+
+    async def schedule_async(
+        self, db: object, payload: P, *, key: str, cron: str, zone: str | ZoneInfo = "UTC", group: str | None = None
+    ) -> Scheduling:
+        """`schedule` for an asynchronous connection or session."""
+        return await setting(self.name, self._codec, payload, key, cron, zone, group).run_async(db)
+
+    def unschedule(self, db: object, key: str) -> Unscheduling:
+        """Removes the schedule with `key`. A tick that was already due still gets its job."""
+        outcome: Unscheduling = self._about(key, REMOVE).run(db)
+        return outcome
+
+    async def unschedule_async(self, db: object, key: str) -> Unscheduling:
+        """`unschedule` for an asynchronous connection or session."""
+        outcome: Unscheduling = await self._about(key, REMOVE).run_async(db)
+        return outcome
+
+    def get_schedule(self, db: object, key: str) -> Schedule[P] | None:
+        """Returns the schedule with `key`, or `None` if there is none."""
+        return getting(self.name, self._codec, _text(key)).run(db)
+
+    async def get_schedule_async(self, db: object, key: str) -> Schedule[P] | None:
+        """`get_schedule` for an asynchronous connection or session."""
+        return await getting(self.name, self._codec, _text(key)).run_async(db)
 
     def _about(self, key: str, sql: str, **more: object) -> Call[Any]:
         return Call(sql, {"job_type": self.name, "key": _text(key), **more}, lambda row: row[0], writes=sql != STATE)

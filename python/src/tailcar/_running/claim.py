@@ -21,7 +21,7 @@ CLAIM = """select action, job_id, token::text, payload::text, key, attempt, max_
 # PostgreSQL evaluates this condition first. During a short pause the statement therefore changes nothing, and returns no row.
 CLAIM_UNLESS_PAUSED = f"{CLAIM} where tailcar_outbox.tailcar_short_pause(%s, %s::interval) is null"
 DETAILS = ("job_type", "group", "trace_header", "dead_reason", "last_error", "death", "unset_fields")
-PERIODIC_KEY = re.compile(r"cron:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)Z(#\d+)?", re.ASCII)
+PERIODIC_KEY = re.compile(r"cron:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)Z(#\d+(:.+)?)?", re.ASCII | re.DOTALL)
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,20 @@ from datetime import timedelta
 from typing import Literal
 
 from .._enqueuing.events import UNSENDABLE
-from .._errors import Blocked, Busy, Conflict, GroupBusy, Later, PayloadError, Permanent, Retry, Unrunnable, causes, sqlstate
+from .._errors import (
+    Blocked,
+    Busy,
+    Conflict,
+    GroupBusy,
+    InvalidSchedule,
+    Later,
+    PayloadError,
+    Permanent,
+    Retry,
+    Unrunnable,
+    causes,
+    sqlstate,
+)
 from .._frames import last_frames
 from .._libpq import libpq
 from .._masking import mask
@@ -40,7 +53,7 @@ TRANSIENT_CODES = CONTENTION_CODES | {
 # dies.
 REFUSALS = {
     r"\btailcar_publish\(": {"23505": "BAD_EVENT", "22023": "BAD_EVENT"},
-    r"\btailcar_(enqueue|try_enqueue|write_)": {"23505": "JOB_CONFLICT", "22023": "BAD_PAYLOAD"},
+    r"\btailcar_(enqueue|try_enqueue|write_|set_schedule)": {"23505": "JOB_CONFLICT", "22023": "BAD_PAYLOAD"},
 }
 # The most characters of an error that are stored with a job.
 TEXT_MAX = 2000
@@ -83,7 +96,7 @@ class Failure:
                     return cls("busy", text, cause.after)
                 case GroupBusy():
                     return cls("group_busy", text, cause.after)
-                case PayloadError():
+                case PayloadError() | InvalidSchedule():
                     return cls("permanent", text, reason="BAD_PAYLOAD")
                 case Conflict():
                     return cls("permanent", text, reason="JOB_CONFLICT")

@@ -10,14 +10,16 @@ import json
 import logging
 import re
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from datetime import timedelta
 from functools import cache
 from typing import Any, NoReturn, TypeVar
+from zoneinfo import ZoneInfo
 
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DEFAULT_DB_ALIAS, connections
+from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules, import_string
 
@@ -25,6 +27,7 @@ from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, Ta
 from .._django.task import ID_LENGTH, Arguments, handler_of
 from .._enqueuing.call import Call
 from .._enqueuing.job_type import Cancellation, JobType
+from .._enqueuing.schedule import Schedule, Scheduling, Unscheduling
 from .._errors import PayloadError
 from .._handler import Death, Timeout
 from .._log import current_job
@@ -32,17 +35,13 @@ from .._pipeline import Pipeline
 from .._running.claim import read_death
 from . import Django
 
-__all__ = ["Backend", "add_tasks", "cancel", "death", "options"]
+__all__ = ["Backend", "add_tasks", "cancel", "death", "get_schedule", "options", "schedule", "unschedule"]
 
 log = logging.getLogger("tailcar")
 
 F = TypeVar("F")
 
-# Cancels a job by the id of its `TaskResult`, which is a prefix of the job's id. Ids are hexadecimal, so the job's id sorts between
-# the prefix (`:first`) and the prefix followed by "g" (`:last`).
-CANCEL = """select coalesce((select lower((tailcar_outbox.tailcar_cancel_job(job_id)).outcome)
-                               from (select job_id from tailcar_outbox.job where job_id between :first and :last limit 1) as found),
-                            'unknown')"""
+CANCEL = "select lower(outcome) from tailcar_outbox.tailcar_cancel_job(:result_id)"
 
 # All declared tasks, by the backend's alias and the task's function. This is global, since each thread has a backend of its own.
 _declared: defaultdict[str, dict[object, Task[..., Any]]] = defaultdict(dict)
@@ -88,10 +87,7 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
         result, run_at = frameworks[0].new_result(task, args, kwargs), task.run_after
         if run_at and timezone.is_naive(run_at):
             run_at = timezone.make_aware(run_at, timezone.get_default_timezone())
-        arguments = Arguments(*json.loads(json.dumps([result.args, result.kwargs])))
-        if arguments != Arguments(result.args, result.kwargs):
-            raise PayloadError(f"JSON would change the arguments of {task.module_path}: use only strings as keys, and no NaN")
-        job = self._job_type(task).enqueue(connections[self._database], arguments, run_at=run_at)
+        job = self._job_type(task).enqueue(connections[self._database], _arguments(result), run_at=run_at)
         results = [result, *(each.new_result(task, args, kwargs) for each in frameworks[1:])]
         results = [replace(each, id=job.id[:ID_LENGTH], enqueued_at=timezone.now()) for each in results]
         for framework, enqueued in zip(frameworks, results, strict=True):
@@ -147,11 +143,42 @@ def cancel(result_id: str, backend: str = "default") -> Cancellation:
     A task that is running is stopped by its worker, and the rows of an atomic task cannot commit.
     """
     database = connections[_backend(backend)._database]
-    # Accept only a whole result id, since a shorter prefix could match some other job.
     if not re.fullmatch(f"[0-9a-f]{{{ID_LENGTH}}}", result_id):
         return "unknown"
-    outcome: Cancellation = Call(CANCEL, {"first": result_id, "last": f"{result_id}g"}, lambda row: row[0]).run(database)
+    outcome: Cancellation = Call(CANCEL, {"result_id": result_id}, lambda row: row[0]).run(database)
     return outcome
+
+
+def schedule(
+    task: Task[..., Any],
+    args: Sequence[object] = (),
+    kwargs: Mapping[str, object] | None = None,
+    *,
+    key: str,
+    cron: str,
+    zone: str | ZoneInfo = "UTC",
+    group: str | None = None,
+) -> Scheduling:
+    """Creates or replaces the task's schedule with `key`, in the caller's transaction. See `JobType.schedule`."""
+    job_type, database = _scheduled(task)
+    if isinstance(args, str | Mapping):
+        raise TypeError(f"args must be a list of the task's arguments, not {args!r}")
+    if task.run_after or task.queue_name != _declared[task.backend][task.func].queue_name:
+        raise ValueError("a schedule cannot keep `run_after` or another queue: pass the task without `using`")
+    arguments = _arguments(frameworks_of(task)[0].new_result(task, args, kwargs or {}))
+    return job_type.schedule(database, arguments, key=key, cron=cron, zone=zone, group=group)
+
+
+def unschedule(task: Task[..., Any], key: str) -> Unscheduling:
+    """Removes the task's schedule with `key`, in the caller's transaction."""
+    job_type, database = _scheduled(task)
+    return job_type.unschedule(database, key)
+
+
+def get_schedule(task: Task[..., Any], key: str) -> Schedule[Arguments] | None:
+    """Returns the task's schedule with `key`, if there is one. Its `payload` has the task's `args` and `kwargs`."""
+    job_type, database = _scheduled(task)
+    return job_type.get_schedule(database, key)
 
 
 def death() -> Death | None:
@@ -204,6 +231,21 @@ def _backend(alias: str) -> Backend:
     if not isinstance(found := MAIN.backends[alias], Backend):
         raise ImproperlyConfigured(f'BACKEND in TASKS[{alias!r}] must be "tailcar.django.tasks.Backend"')
     return found
+
+
+def _scheduled(task: Task[..., Any]) -> tuple[JobType[Arguments], BaseDatabaseWrapper]:
+    """Returns the job type and the database of a task's schedules."""
+    if not hasattr(task, "module_path"):
+        raise TypeError(f"expected a task, not {task!r}: pass the function itself, decorated with @task")
+    backend = _backend(task.backend)
+    return backend._job_type(task), connections[backend._database]
+
+
+def _arguments(result: TaskResult[Any]) -> Arguments:
+    arguments = Arguments(*json.loads(json.dumps([result.args, result.kwargs])))
+    if arguments != Arguments(result.args, result.kwargs):
+        raise PayloadError(f"JSON would change the arguments of {result.task.module_path}: use only strings as keys, and no NaN")
+    return arguments
 
 
 def _add_hook(pipeline: Pipeline[Any], path: str, backend: str) -> None:

@@ -8,9 +8,9 @@ import json
 from asyncio import CancelledError
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager, nullcontext
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from unittest.mock import patch
 
 from asgiref.sync import async_to_sync, sync_to_async
@@ -20,10 +20,11 @@ from .._consumer.consumer import FAIL, FINISH_ALONE
 from .._django.project import pipeline_of_tasks
 from .._django.strays import identity_of
 from .._django.tenant import restoring_tenant
+from .._enqueuing.job_type import JobType
 from .._errors import Error
 from .._handler import Handler, Job
 from .._log import about
-from .._outcome import DECLARE, MESSAGE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations
+from .._outcome import DECLARE, MESSAGE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations, fire
 from .._pipeline import Pipeline
 from .._running import attempt as _attempt
 from .._running import strays as _strays
@@ -34,7 +35,10 @@ from .._running.lifespan import new_context
 from .._running.stop import StopSignal, signalled_by
 from . import Django
 
-__all__ = ["published", "queued", "run_queued"]
+if TYPE_CHECKING:
+    from .._django.framework import Task
+
+__all__ = ["fire_schedule", "published", "queued", "run_queued"]
 
 # Selects the pending jobs that this test has enqueued. `now()` is the time at which the test's transaction began.
 NEW = """from tailcar_outbox.outbox join tailcar_outbox.job using (job_id, job_type, destination)
@@ -59,6 +63,19 @@ def published(queue: str, using: str = DEFAULT_DB_ALIAS) -> list[PublishedEvent]
     """Returns the integration events that this test has published for `queue`, oldest first."""
     [(events,)] = _rows(using, f"{PUBLISHED} and created_at >= now()", queue)
     return [PublishedEvent(*fields) for fields in json.loads(events)]
+
+
+def fire_schedule(scheduled: "Task[..., Any] | JobType[Any]", key: str, using: str = DEFAULT_DB_ALIAS) -> datetime:
+    """Enqueues the job of the next tick of a task's or job type's stored schedule, and returns that tick.
+
+    The job is due at once, for `run_queued`. Each call takes the next tick.
+    """
+    if not isinstance(scheduled, JobType):
+        from .tasks import _scheduled
+
+        scheduled, database = _scheduled(scheduled)
+        using = database.alias
+    return fire(lambda sql, parameters: next(iter(_rows(using, sql, *parameters)), ()), scheduled, key)
 
 
 def run_queued(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
