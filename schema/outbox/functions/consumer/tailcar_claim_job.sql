@@ -34,12 +34,19 @@ declare
     result   tailcar_answer;
 begin
     result.job_id := id;
-    select * into its
-      from outbox
-     where job_id = id collate "C"
-       and (destination = queue collate "C" and redrive_generation = generation) is true and (lease_until > now()) is not true
-       for no key update skip locked;
-    if not found then
+    for pass in 1..2 loop
+        select * into its
+          from outbox
+         where job_id = id collate "C"
+           and (destination = queue collate "C" and redrive_generation = generation) is true and (lease_until > now()) is not true
+           for no key update skip locked;
+        exit when found or pass = 2;
+        -- The only lock worth waiting for is that of the relay, while it marks this very message as sent. xmax names the holder.
+        perform pg_advisory_xact_lock_shared(hashtext('tailcar_mark_published'), hashtext(xmax::text))
+           from outbox
+          where job_id = id collate "C" and sent_at is null and (lease_until > now()) is not true;
+    end loop;
+    if its.job_id is null then
         -- A read without a lock can tell why, since a job's destination never changes and its generation only rises.
         select case when redrive_generation > generation then 'superseded' when finished_at is not null then 'finished' else 'held' end,
                case when lease_until > now() and redrive_generation = generation then greatest(lease_until, paused) - now() end,

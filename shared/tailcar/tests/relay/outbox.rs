@@ -6,6 +6,7 @@ use sqlx::PgPool;
 use tailcar::relay::burial::{self, Unsendable};
 use tailcar::relay::outbox::{self, Bounds, Cursor, Event, EventKey, Postponed};
 use testkit::jobs::{claimed, die_where, queued_job, redrive, succeed_where};
+use testkit::locks::wait_for_waiting;
 use testkit::outbox::{count, fill, fill_events};
 
 const NEWS: &str = "news";
@@ -257,4 +258,20 @@ async fn late_mark_does_not_fail_a_completion_at_repeatable_read(db: PgPool) {
 
     assert_eq!(tailcar::attempt::finish::complete(&mut *handler, &[&claim]).await.unwrap().len(), 1);
     handler.commit().await.unwrap();
+}
+
+#[testkit::test(OwnSchema)]
+async fn message_that_arrives_during_its_mark_wins_its_job(db: PgPool) {
+    let id = queued_job(&db).await;
+    let key = due(&db).await.remove(0).key;
+    let mut relay = db.begin().await.unwrap();
+    assert_eq!(outbox::mark_published(&mut *relay, &[key]).await.unwrap(), 1);
+
+    let commit = async {
+        wait_for_waiting(&db, 1).await;
+        relay.commit().await.unwrap();
+    };
+    tokio::join!(claimed(&db, &id), commit);
+
+    assert_eq!(job(&db).await.0, "CLAIMED");
 }

@@ -2,7 +2,7 @@
 //! simpler and cheaper statement goes first, for the jobs that have never run.
 //!
 //! Both statements lock the jobs' rows, and skip those that are locked already. So overlapping batches neither wait nor deadlock,
-//! and only one of several consumers wins a job.
+//! and only one of several consumers wins a job. The second statement waits only for a relay that is marking the message as sent.
 //!
 //! An answer that lets a message be deleted must rest on a row that was read under its lock, or on a fact that cannot change again:
 //! a generation that has ended stays so, since a redrive begins a new one with its own message.
