@@ -219,7 +219,9 @@ async fn no_function_that_everybody_may_execute_runs_as_its_owner(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn writer_cancels_by_half_an_id_and_by_nothing_shorter(db: PgPool) {
-    let (id, writer) = (testkit::jobs::queued_job(&db).await, logged_in(&db, "writer").await);
+    let id = testkit::jobs::queued_job(&db).await;
+    let role = [("role", format!("{}writer", prefix(&db).await.unwrap()))];
+    let writer = PgPoolOptions::new().connect_lazy_with((*db.connect_options()).clone().options(role));
 
     for (digits, expected) in [(31, "UNKNOWN"), (32, "CANCELLED"), (64, "FINISHED")] {
         let cancel = sqlx::query_scalar("select outcome from tailcar_outbox.tailcar_cancel_job($1)");
