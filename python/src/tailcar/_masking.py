@@ -22,6 +22,8 @@ BEFORE_QUERY = re.compile(r"[^/]*/[^?#]*[?#]")
 HTTP_LOGIN = re.compile(r"(https?://)[^/?#]*@", re.IGNORECASE | re.ASCII)
 # A colon that is not followed by a port.
 BEFORE_PASSWORD = re.compile(r"://[^/?#:\[]*:(?![0-9]+[/?#])")
+# The URL of a webhook is a secret by a random part of its path.
+PATH_PART = re.compile(r"(?<=/)[A-Za-z0-9_:-]{20,}(?=[/?#]|$)")
 # Each pattern's group is kept, and the rest is a value. That may contain any character, so it is taken to reach as far as it could.
 QUOTED_VALUES = [
     re.compile(pattern)
@@ -49,7 +51,7 @@ def mask(text: str) -> str:
 
 def _mask_word(word: str) -> str:
     url = word.rstrip(PUNCTUATION)
-    return _mask_login(_mask_query(url)) + word[len(url) :]
+    return PATH_PART.sub(_mask_token, _mask_login(_mask_query(url))) + word[len(url) :]
 
 
 def _mask_query(url: str) -> str:
@@ -65,6 +67,13 @@ def _mask_login(url: str) -> str:
     login, _, host = url.rpartition("@")
     before = BEFORE_PASSWORD.search(login)
     return f"{login[: before.end()]}{MASK}@{host}" if before else url
+
+
+def _mask_token(part: re.Match[str]) -> str:
+    # Hexadecimal ids lack one of the two cases, and names in camel case have few capitals and digits.
+    name = part[0]
+    is_token = name not in (name.lower(), name.upper()) and 4 * len(re.findall("[A-Z0-9]", name)) >= len(name)
+    return MASK if is_token else name
 
 
 def mask_record(record: logging.LogRecord) -> bool:

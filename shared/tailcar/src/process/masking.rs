@@ -1,4 +1,4 @@
-//! Masks the passwords and query values in the URLs of an error, before it is stored or logged.
+//! Masks the passwords, query values and tokens in the URLs of an error, before it is stored or logged.
 //!
 //! HTTP clients and database drivers quote the URL that failed, with its API key or password. A URL parser would not do: the URL is
 //! part of a sentence, and is often quoted because it is invalid. `tests/masking.toml` has the cases, which the Python library is
@@ -8,13 +8,14 @@ const MASK: &str = "***";
 /// At the end of a word, these belong to the sentence around the URL.
 const PUNCTUATION: [char; 9] = [')', ']', '}', '\'', '.', ',', ':', ';', '\\'];
 const AFTER_AUTHORITY: [char; 3] = ['/', '?', '#'];
+const TOKEN_LENGTH_MIN: usize = 20;
 
 pub(crate) fn mask_urls(text: &str) -> String {
     // A URL ends at white space, at a character that quotes it, or at an escaped line break.
     let ends_url = |character: char| character.is_whitespace() || "\"<>`".contains(character);
     let mask_word = |word: &str| {
         let url = word.trim_end_matches(ends_url).trim_end_matches(PUNCTUATION);
-        mask_password(&mask_http_logins(&mask_query(url))) + &word[url.len()..]
+        mask_tokens(&mask_password(&mask_http_logins(&mask_query(url)))) + &word[url.len()..]
     };
     let lines =
         text.split(r"\n").map(|line| line.split_inclusive(ends_url).map(mask_word).collect::<String>());
@@ -58,4 +59,24 @@ fn mask_password(url: &str) -> String {
         (!is_port).then_some(login.len() - password.len())
     });
     start.map_or_else(|| url.to_owned(), |start| format!("{}{MASK}@{host}", &login[..start]))
+}
+
+/// The URL of a webhook is a secret by a random part of its path.
+fn mask_tokens(url: &str) -> String {
+    let parts = url.split('/').enumerate().map(|(index, part)| {
+        let (name, query) = part.split_at(part.find(AFTER_AUTHORITY).unwrap_or(part.len()));
+        if index > 0 && is_token(name) { format!("{MASK}{query}") } else { part.to_owned() }
+    });
+    parts.collect::<Vec<_>>().join("/")
+}
+
+/// Hexadecimal ids lack one of the two cases, and names in camel case have few capitals and digits.
+fn is_token(name: &str) -> bool {
+    let count = |is_of_kind: fn(&u8) -> bool| name.bytes().filter(is_of_kind).count();
+    let (small, capitals, digits) =
+        (count(u8::is_ascii_lowercase), count(u8::is_ascii_uppercase), count(u8::is_ascii_digit));
+    name.len() >= TOKEN_LENGTH_MIN
+        && small + capitals + digits + count(|byte| b"_:-".contains(byte)) == name.len()
+        && small.min(capitals) > 0
+        && 4 * (capitals + digits) >= name.len()
 }
