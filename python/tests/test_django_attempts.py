@@ -40,6 +40,20 @@ def test_task_that_has_returned_succeeds_whatever_follows(tasks):
     assert "had already returned, so this error does not affect its outcome: it was stopped" in tasks.log()
 
 
+def test_task_that_commits_by_hand_succeeds_only_with_its_rows(tasks):
+    for body in (
+        "write('forgotten')",
+        "write('first'); connection.commit(); write('forgotten')",
+        "write('second'); connection.commit(); sql('select count(*) from (select from effect for update) as locked')",
+        "write('discarded'); connection.rollback()",
+    ):
+        tasks.add("plain", f"connection.set_autocommit(False); {body}")
+    tasks.add("plain", "write('next')")
+
+    assert (tasks.run(), tasks.rows()) == (["DEAD"] * 2 + ["SUCCEEDED"] * 3, ["first", "second", "next"])
+    assert "returned without a commit" in tasks.log()
+
+
 def test_atomic_task_cannot_reconnect(tasks):
     for before in ("connection.close()", "pass"):
         tasks.add("atomic", f"{before}; connection.connect(); write('outside')")

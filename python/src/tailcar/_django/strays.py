@@ -1,6 +1,7 @@
-"""Shows `_running.strays` each statement that Django is about to send."""
+"""Shows `_running.strays` and `unsaved` each statement that Django is about to send."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -11,6 +12,7 @@ from django.db.backends.signals import connection_created
 
 from .._running import attempt as _attempt
 from .._running import strays as _strays
+from .unsaved import commits_by_hand, require_committed
 
 _identities: WeakKeyDictionary[Any, _strays.Identity] = WeakKeyDictionary()
 
@@ -39,4 +41,6 @@ def _check(execute: Callable[..., Any], sql: str, parameters: Any, many: bool, c
         database = context["connection"]
         if attempt.lent and database is not attempt.lent.django and database.vendor == "postgresql":
             _strays.check(attempt, str(sql), lambda: identity_of(database), f"another Django connection ({database.alias!r})")
+        if database.vendor == "postgresql" and commits_by_hand(database) and _strays.is_write(str(sql)):
+            attempt.checks[database] = partial(require_committed, database)
     return execute(sql, parameters, many, context)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 import threading
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -35,6 +35,8 @@ class Attempt:
     """Stands for the attempt where a reference would keep it alive."""
     sessions: JobSessions | None = None
     """The SQLAlchemy sessions that the attempt has used, if the service has SQLAlchemy."""
+    checks: dict[object, Callable[[], None]] = field(default_factory=dict)
+    """What has to pass when the handler returns, for each of Django's connections on which it commits by hand."""
     lent: Lent | None = None
     """The job's transaction, while the handler holds it."""
     refusal: BaseException | None = None
@@ -97,6 +99,8 @@ def finish() -> None:
         require_not_stopped()
         if attempt.sessions:
             attempt.sessions.require_saved()
+        for check in list(attempt.checks.values()):
+            check()
         attempt.has_returned = True
 
 

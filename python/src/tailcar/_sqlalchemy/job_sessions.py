@@ -18,6 +18,7 @@ from sqlalchemy import Connection, Engine, event
 from sqlalchemy.orm import Session
 from sqlalchemy.util import ScopedRegistry, greenlet_spawn
 
+from .._errors import lost_rows
 from .._running import attempt as _attempt
 from .._running import strays as _strays
 from .._running.loop import outliving_jobs
@@ -74,7 +75,7 @@ class JobSessions:
             # The changes in a test's own transaction need not be the handler's.
             is_handlers = session in self.changed or not self._is_of_test(session, use)
             if use.by_handler and is_handlers and not _is_lent(session) and self._is_over(use) and unsaved.has_changes(session):
-                raise unsaved.lost_rows("the handler returned without committing a session")
+                raise lost_rows("the handler returned without committing a session")
 
     def record_write(self, connection: Connection) -> None:
         for session in self._using(connection):

@@ -18,7 +18,7 @@ from weakref import WeakKeyDictionary, WeakSet
 from sqlalchemy import Connection, event
 from sqlalchemy.orm import Session, SessionTransaction, scoped_session
 
-from .._errors import Permanent, Uncommitted
+from .._errors import Permanent, Uncommitted, lost_rows
 from .._running import attempt as _attempt
 from .stand_in import StandIn
 
@@ -26,7 +26,7 @@ log = logging.getLogger("tailcar")
 
 ROWS, CALL = "rows", "call"
 DROPPED = (
-    "the session was closed without a commit, so its enqueue, publish, cancel or reschedule had no effect: "
+    "the session was closed without a commit, so its enqueue, publish, cancel, reschedule or schedule had no effect: "
     "commit after that call, or roll back"
 )
 # A write keeps this lock on its table, whereas a locking read takes a weaker one.
@@ -60,11 +60,6 @@ def forget(session: Session) -> None:
 
 def has_changes(session: Session) -> bool:
     return session.is_active and bool(_written(session) or _has_pending(session))
-
-
-def lost_rows(how: str) -> Permanent:
-    # A retry would lose the rows again, and repeat the handler's other effects.
-    return Permanent("UNCOMMITTED", f"{how}, so its changes were lost: call commit() first, or rollback() to discard them")
 
 
 def _innermost(session: Session) -> SessionTransaction | None:

@@ -1,0 +1,29 @@
+"""Notices when a handler has turned Django's autocommit off, and returns with writes that it has not committed or rolled back."""
+
+from contextlib import closing
+from typing import Any
+
+from .._errors import lost_rows
+from .._libpq import IDLE, IN_TRANSACTION
+
+# A write keeps this lock on its table, whereas a locking read takes a weaker one.
+HAS_WRITTEN = """select exists (select from pg_locks join pg_class on oid = relation
+                                 where pid = pg_backend_pid() and mode = 'RowExclusiveLock' and relpersistence <> 't')"""
+
+
+def commits_by_hand(database: Any) -> bool:
+    """`atomic` turns autocommit off too, but commits at its end if it was on before."""
+    return not database.autocommit and not (database.in_atomic_block and database.commit_on_exit)
+
+
+def require_committed(database: Any) -> None:
+    raw = database.connection
+    if raw is None or raw.closed or raw.info.transaction_status == IDLE:
+        return
+    # Any other status means that a statement has failed, after which nothing can commit.
+    if raw.info.transaction_status == IN_TRANSACTION:
+        with closing(raw.cursor()) as cursor:
+            cursor.execute(HAS_WRITTEN)
+            if not cursor.fetchone()[0]:
+                return
+    raise lost_rows(f"the handler turned autocommit off for the database {database.alias!r} and returned without a commit")
