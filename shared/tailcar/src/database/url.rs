@@ -4,6 +4,21 @@ use sqlx::postgres::{PgConnectOptions, PgSslMode};
 use tracing::subscriber::{NoSubscriber, with_default};
 use url::Url;
 
+/// The parameters about TLS that sqlx, libpq or asyncpg know.
+const TLS_PARAMETERS: &str = "ssl sslmode ssl-mode sslrootcert ssl-root-cert ssl-ca sslcert ssl-cert sslkey ssl-key sslcrl sslcrldir \
+                              sslpassword sslcertmode sslcompression sslkeylogfile sslnegotiation sslsni \
+                              ssl_min_protocol_version ssl_max_protocol_version";
+
+/// Returns the name of a parameter that seems to be about TLS, but is unknown. To ignore a misspelt `sslmode` would mean to connect
+/// without the protection that it asks for.
+fn unknown_tls_parameter(url: &Url) -> Option<String> {
+    url.query_pairs().map(|(name, _)| name.into_owned()).find(|name| {
+        let lower = name.to_ascii_lowercase();
+        ["ssl", "tls"].iter().any(|start| lower.starts_with(start))
+            && TLS_PARAMETERS.split(' ').all(|known| known != name)
+    })
+}
+
 /// Parses a database URL. Its parameter `ssl` counts as `sslmode`, and if both are given, the stricter one holds.
 ///
 /// Logging is turned off meanwhile. sqlx would otherwise log secrets: the value of each parameter that it does not know, such as
@@ -11,6 +26,11 @@ use url::Url;
 pub fn parse(url: &str) -> sqlx::Result<PgConnectOptions> {
     let options: PgConnectOptions = with_default(NoSubscriber::new(), || url.parse())?;
     let url = Url::parse(url).map_err(|error| sqlx::Error::Configuration(error.into()))?;
+    if let Some(name) = unknown_tls_parameter(&url) {
+        let error =
+            format!("unknown parameter {name} in the database's URL: use sslmode and sslrootcert for TLS");
+        return Err(sqlx::Error::Configuration(error.into()));
+    }
     let last = |wanted| url.query_pairs().filter(|(name, _)| name == wanted).last().map(|(_, value)| value);
     let mode = match last("ssl").unwrap_or_default().to_lowercase().replace('_', "-").as_str() {
         "" | "false" | "off" | "0" => return Ok(options),
@@ -55,5 +75,14 @@ mod tests {
             assert_eq!(format!("{:?}", mode(query).unwrap()), expected, "{query}");
         }
         assert!(mode("ssl=required").is_err());
+    }
+
+    #[test]
+    fn misspelt_tls_parameter_is_rejected_without_its_value() {
+        for name in ["sslmod", "ssl_mode", "sslMode", "sslrootcrt", "tls"] {
+            let error = parse(&format!("postgres://db/shop?{name}=SECRET")).unwrap_err().to_string();
+            assert!(error.contains(name) && !error.contains("SECRET"), "{error}");
+        }
+        assert!(parse("postgres://db/shop?sslnegotiation=postgres&sslsni=1&connect_timeout=5").is_ok());
     }
 }

@@ -9,12 +9,16 @@ const UNDERSTOOD: &str = "host hostaddr port dbname user password application_na
                           sslcrl sslcrldir ssl_min_protocol_version channel_binding gssencmode require_auth";
 const MODES: &str = "disable, allow, prefer, require, verify-ca or verify-full";
 
-/// Warns of each parameter that has no effect on the command's own connections, such as a misspelt `sslmode`.
+fn is_understood(name: &str) -> bool {
+    UNDERSTOOD.split(' ').any(|known| known == name)
+}
+
+/// Warns of each parameter that has no effect on the command's own connections, such as `connect_timeout`.
 pub(super) fn warn_of_ignored(url: &Url) {
     // A name with other characters may be the rest of a password whose `?` was not percent-encoded.
     let is_word = |name: &str| name.chars().all(|sign| sign.is_ascii_alphanumeric() || "_-.".contains(sign));
     for (name, _) in url.query_pairs() {
-        if is_word(&name) && UNDERSTOOD.split(' ').all(|known| known != name) {
+        if is_word(&name) && !is_understood(&name) {
             let warning = format!("the CLI's own connections ignore the {name} parameter in DATABASE_URL");
             // A worker has a log, whose lines may have to be JSON.
             if tracing::enabled!(tracing::Level::WARN) {
@@ -26,10 +30,15 @@ pub(super) fn warn_of_ignored(url: &Url) {
     }
 }
 
-/// Returns the remedy for a URL that cannot be parsed, if the value of one parameter is the cause.
+/// Returns the remedy for a URL that cannot be parsed, if one parameter is the cause.
 pub(super) fn remedy(url: &str) -> Option<String> {
     Url::parse(url).ok()?.query_pairs().find_map(|(name, value)| {
         pool::parse(Url::parse_with_params("postgres://", [(&name, value)]).ok()?.as_str()).err()?;
+        if !is_understood(&name) {
+            return Some(format!(
+                "unknown parameter {name} in DATABASE_URL: use sslmode and sslrootcert for TLS"
+            ));
+        }
         let expected = match &*name {
             "ssl" | "sslmode" | "ssl-mode" => MODES,
             "hostaddr" => "one IP address",
