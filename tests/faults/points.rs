@@ -60,7 +60,7 @@ const NOT_PASSED: [(&str, &str); 43] = [
     ("local::unsent_events.", "only reads, and only in a local run"),
     ("select::previewed.", "only reads, and what it reads never changes"),
     ("select::dismissed.", "only reads"),
-    ("hazards::", "only reads, for a preview"),
+    ("hazards::", "only reads, before a redrive"),
     ("unrepeatable::jobs.", "only reads"),
     ("permission::is_owner.", "only reads"),
     ("unclaimed::sort.", "only reads, while nothing is claimed"),

@@ -98,6 +98,22 @@ async fn slow_redrives_keep_the_order_and_the_rate(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
+async fn slow_redrive_is_refused_until_its_destination_is_resumed(db: PgPool) {
+    queued_job(&db).await;
+    testkit::jobs::die_where(&db, "REFUSED", "true").await;
+    let slowly =
+        json!({ "action": "redrive", "filter": {}, "rate_per_second": 1, "who": "ada", "why": "test" });
+    act(&db, "pause", json!({ "destination": NEWS, "seconds": 3_600 })).await;
+
+    let refusal = operator::answer(&db, &slowly).await.unwrap_err().to_string();
+    assert!(refusal.contains("news is paused") && refusal.contains("resume it first"), "{refusal}");
+    assert_eq!(number(&db, "select count(*) from job_death").await, 1);
+
+    act(&db, "resume", json!({ "destination": NEWS })).await;
+    assert_eq!(redriven(&operator::answer(&db, &slowly).await.unwrap()).len(), 1);
+}
+
+#[testkit::test(OwnSchema)]
 async fn new_event_does_not_overtake_a_slow_redrive(db: PgPool) {
     publish(&db, "quiet", 1, 3).await;
     publish(&db, "busy", 1, 25).await;

@@ -1,7 +1,9 @@
-//! Warns, in the preview of a redrive, of jobs that would only wait and of events that may arrive out of order.
+//! Finds what would go wrong after a redrive: jobs that only wait or start in a burst, and events that arrive out of order.
 
 use sqlx::PgPool;
 
+use super::order::{Action, Order};
+use super::select::select;
 use super::wire::{Entry, Report};
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -48,4 +50,21 @@ pub(super) async fn notes(db: &PgPool, preview: &Report) -> Result<Vec<String>, 
         }
     }
     Ok(notes)
+}
+
+/// Returns a destination that an operator has paused, and for which `order` would redrive a job. A rate cannot hold there: the jobs
+/// would fall due during the pause, and all start at its end.
+pub(super) async fn paused_destination(db: &PgPool, order: &Order) -> Result<Option<String>, Error> {
+    let mut connection = crate::database::pool::acquire(db).await?;
+    let selected =
+        select(&mut connection, Action::Redrive, &Order { dry_run: true, ..order.clone() }).await?;
+    let paused = sqlx::query_scalar!(
+        "-- hazards::paused_destination
+         select min(destination)
+           from tailcar_outbox.lane
+          where paused_by is not null and paused_until > now()
+            and destination in (select destination from tailcar_outbox.job where job_id = any($1))",
+        &selected.job_ids,
+    );
+    Ok(paused.fetch_one(&mut *connection).fault_point("hazards::paused_destination").await?)
 }
