@@ -39,15 +39,31 @@ async fn state_machine(kind: StateMachineType) -> Result<StepFunctions, String> 
     StepFunctions::new(&aws, &arn).await.map_err(|error| error.to_string())
 }
 
-fn temporal(address: &str, namespace: &str) -> Temporal {
-    let settings = TemporalSettings {
+fn settings(address: &str, namespace: &str) -> TemporalSettings {
+    TemporalSettings {
         address: address.to_owned(),
         namespace: namespace.to_owned(),
         api_key: None,
         workflow_type: "Review".to_owned(),
         task_queue: "reviews".to_owned(),
-    };
-    Temporal::new(settings).unwrap()
+    }
+}
+
+fn temporal(address: &str, namespace: &str) -> Temporal {
+    Temporal::new(settings(address, namespace)).unwrap()
+}
+
+#[tokio::test]
+async fn empty_name_is_refused_before_any_job_can_die_of_it() {
+    let whole = settings("http://127.0.0.1:1", "default");
+    for lacking in [
+        TemporalSettings { namespace: String::new(), ..whole.clone() },
+        TemporalSettings { workflow_type: String::new(), ..whole.clone() },
+        TemporalSettings { task_queue: String::new(), ..whole.clone() },
+    ] {
+        assert!(Temporal::new(lacking).is_err_and(|error| error.to_string().contains("must not be empty")));
+    }
+    assert!(Temporal::new(whole).is_ok());
 }
 
 fn server() -> String {

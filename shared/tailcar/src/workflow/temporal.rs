@@ -68,6 +68,13 @@ impl Temporal {
         if !address.starts_with("http://") && !address.starts_with("https://") {
             return Err(format!("Temporal address {address:?} must start with https:// or http://").into());
         }
+        // Temporal would reject each start as invalid, which makes its job dead.
+        if [&settings.namespace, &settings.workflow_type, &settings.task_queue]
+            .iter()
+            .any(|name| name.is_empty())
+        {
+            return Err("Temporal's namespace, workflow type and task queue must not be empty".into());
+        }
         let mut headers = MetadataMap::new();
         headers.insert("temporal-namespace", settings.namespace.parse()?);
         if let Some(key) = &settings.api_key {
