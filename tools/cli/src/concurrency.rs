@@ -38,12 +38,12 @@ struct Consumer {
 /// This never fails the smoke test: a few test jobs pass under any limit, and the caller may lack the
 /// permission to read a limit.
 pub async fn warn_if_too_low(stack: &Stack) {
-    let consumers = consumers(stack).await;
-    warn_of_executions(stack, &consumers).await;
-    warn_of_connections(stack, &consumers).await;
+    let (consumers, receivers) = (consumers(stack).await, receivers(stack).await);
+    warn_of_executions(stack, &consumers, receivers).await;
+    warn_of_connections(stack, &consumers, receivers).await;
 }
 
-async fn warn_of_executions(stack: &Stack, consumers: &[Consumer]) {
+async fn warn_of_executions(stack: &Stack, consumers: &[Consumer], receivers: u64) {
     let limit = match account_limit(stack).await {
         Ok(limit) => limit,
         Err(error) => {
@@ -53,7 +53,7 @@ async fn warn_of_executions(stack: &Stack, consumers: &[Consumer]) {
         }
     };
     let others = OTHERS.iter().filter(|(output, _)| stack.output(output).is_ok()).map(|(_, count)| *count);
-    let need = others.chain(consumers.iter().map(|each| each.invocations)).sum::<u64>() + receivers(stack);
+    let need = others.chain(consumers.iter().map(|each| each.invocations)).sum::<u64>() + receivers;
     if limit < need {
         eprintln!(
             "warning: this account allows {limit} concurrent executions, but the stack needs {need} at full load. \
@@ -71,7 +71,7 @@ async fn account_limit(stack: &Stack) -> Result<u64, Error> {
 }
 
 /// Prints a warning if the database allows fewer connections than the stack's functions need.
-async fn warn_of_connections(stack: &Stack, consumers: &[Consumer]) {
+async fn warn_of_connections(stack: &Stack, consumers: &[Consumer], receivers: u64) {
     let is_set = |parameter| stack.parameters.get(parameter).is_some_and(|value| !value.is_empty());
     if is_set("PoolerHost") {
         return;
@@ -88,7 +88,7 @@ async fn warn_of_connections(stack: &Stack, consumers: &[Consumer]) {
         );
     };
     let of_consumers: u64 = consumers.iter().map(|each| each.invocations * each.connections).sum();
-    let need = of_consumers + other_connections(stack);
+    let need = of_consumers + receivers + other_connections(stack);
     if need + used > allowed {
         eprintln!(
             "warning: the database allows {allowed} connections, of which other applications currently use {used}, but the stack \
@@ -98,37 +98,47 @@ async fn warn_of_connections(stack: &Stack, consumers: &[Consumer]) {
     }
 }
 
-/// Counts the connections of all functions but the consumers, as in docs/reference/database.md.
+/// Counts the connections of all functions but the consumers and the receiver, as in docs/reference/database.md.
 fn other_connections(stack: &Stack) -> u64 {
     let destinations = stack.output("Destinations").map_or(0, |names| names.split(',').count()) as u64;
     let (relays, dead_letter) = (2 * (destinations + 1).min(4), 2 * destinations);
     let with_one_each = ["Reconciler", "Janitor", "Monitor", "Operator", "Sweeper", "Collector"]
         .iter()
         .filter(|function| stack.output(&format!("{function}FunctionName")).is_ok());
-    relays + dead_letter + with_one_each.count() as u64 + API_CONNECTIONS + receivers(stack)
+    relays + dead_letter + with_one_each.count() as u64 + API_CONNECTIONS
 }
 
 fn default_concurrency(stack: &Stack) -> u64 {
     stack.parameters.get("MaximumConcurrency").and_then(|text| text.parse().ok()).unwrap_or_default()
 }
 
-fn receivers(stack: &Stack) -> u64 {
-    if stack.output("ReceiverFunctionName").is_ok() { default_concurrency(stack) } else { 0 }
+async fn receivers(stack: &Stack) -> u64 {
+    match stack.output("ReceiverFunctionName") {
+        Ok(name) => invocations(stack, name).await,
+        Err(_) => 0,
+    }
 }
 
-/// Asks Lambda about each consumer, since the template can override `MaximumConcurrency` for a destination.
+/// Returns how many invocations of a function can run at once. Each of its queues has a limit of its own, which the template can
+/// override.
+async fn invocations(stack: &Stack, function: &str) -> u64 {
+    let path = format!("/2015-03-31/event-source-mappings?FunctionName={function}");
+    let listed = stack.read_lambda(&path).await.unwrap_or_default();
+    let mappings = listed["EventSourceMappings"].as_array().into_iter().flatten();
+    let limits = mappings.filter_map(|mapping| mapping["ScalingConfig"]["MaximumConcurrency"].as_u64());
+    limits.reduce(u64::saturating_add).unwrap_or_else(|| default_concurrency(stack))
+}
+
 async fn consumers(stack: &Stack) -> Vec<Consumer> {
     let mut consumers = Vec::new();
     for (_, name) in stack.outputs.iter().filter(|(output, _)| output.ends_with("ConsumerFunctionName")) {
-        let read = async |path: String| stack.read_lambda(&path).await.unwrap_or_default();
-        let mappings = read(format!("/2015-03-31/event-source-mappings?FunctionName={name}")).await;
-        let own = mappings["EventSourceMappings"][0]["ScalingConfig"]["MaximumConcurrency"].as_u64();
-        let function = read(format!("/2015-03-31/functions/{name}/configuration")).await;
+        let path = format!("/2015-03-31/functions/{name}/configuration");
+        let function = stack.read_lambda(&path).await.unwrap_or_default();
         let is_python = function["Runtime"].as_str().is_some_and(|runtime| runtime.starts_with("python"));
         let pool = function["Environment"]["Variables"]["DATABASE_CONNECTIONS_MAX"].as_str();
         let in_rust = pool.and_then(|text| text.parse().ok()).unwrap_or(RUST_CONNECTIONS);
         consumers.push(Consumer {
-            invocations: own.unwrap_or_else(|| default_concurrency(stack)),
+            invocations: invocations(stack, name).await,
             connections: if is_python { PYTHON_CONNECTIONS } else { in_rust },
         });
     }

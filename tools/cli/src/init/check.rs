@@ -85,7 +85,9 @@ pub(super) fn runtime_warning(text: &str) -> Option<String> {
     let documents = YamlLoader::load_from_str(text).ok()?;
     let runtime = documents.first()?["Metadata"]["PythonRuntime"].as_str()?;
     if DEPRECATED_RUNTIMES.contains(&runtime) {
-        return Some(format!("Lambda has deprecated {runtime}: set a newer PythonRuntime"));
+        return Some(format!(
+            "Lambda has deprecated {runtime}, and will stop creating and updating such functions: set a newer PythonRuntime"
+        ));
     }
     (python_minor(runtime)? > PYTHON_MINOR_KNOWN).then(|| {
         format!(

@@ -25,6 +25,8 @@ const DESTINATION_MAX: usize = 30;
 /// The most destinations in one CloudFormation stack. Each adds outputs, of which a stack may have 200. Each also adds its
 /// queue's URL to the environment variables, for which Lambda allows 4 KB in all.
 const DESTINATIONS_MAX: usize = 20;
+/// What those 4 KB leave for the relay's lists of queues, at most.
+const QUEUE_LISTS_BYTES: usize = 3_800;
 
 /// Everything that a template is rendered from. It is also stored in the template's last lines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,6 +126,16 @@ impl Description {
         if destinations.len() > DESTINATIONS_MAX {
             return Err(format!(
                 "a stack can have at most {DESTINATIONS_MAX} destinations: let job types share one with .destination(…)"
+            ));
+        }
+        // Each entry has its name twice, beside the shortest URL or ARN that a queue can have.
+        let urls = destinations.keys().map(|name| 2 * name.len() + 59);
+        let arns = event_queues.iter().map(|name| 2 * name.len() + 37);
+        if urls.chain(arns).sum::<usize>() > QUEUE_LISTS_BYTES {
+            return Err(format!(
+                "the addresses of {} queues do not fit into the relay's environment variables, for which Lambda allows 4 KB: \
+                 publish to fewer queues, or give them shorter names",
+                destinations.len() + event_queues.len()
             ));
         }
         let queues =

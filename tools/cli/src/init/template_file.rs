@@ -161,6 +161,18 @@ mod tests {
     }
 
     #[test]
+    fn event_queues_that_cannot_fit_into_lambdas_environment_are_refused_at_once() {
+        let with = |count: usize| {
+            let queues: Vec<_> = (0..count).map(|number| format!("orders-of-{number}")).collect();
+            let description = json!({ "kind": "pipeline", "name": "shop", "code_uri": ".", "destinations": {}, "event_queues": queues });
+            TemplateFile::new(&serde_json::from_value(description).unwrap())
+        };
+
+        assert!(with(30).is_ok());
+        assert!(with(70).unwrap_err().to_string().contains("70 queues do not fit"));
+    }
+
+    #[test]
     fn names_that_aws_would_refuse_are_refused_at_once() {
         for names in [
             &["a-b", "a_b"][..],

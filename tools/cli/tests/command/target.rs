@@ -338,6 +338,20 @@ async fn smoke_passes_and_warns_only_if_the_accounts_concurrency_is_known_to_be_
 }
 
 #[tokio::test]
+async fn smoke_counts_the_receiver_once_for_each_of_its_queues() {
+    let stack = Stack::with(&[("ReceiverFunctionName", "f")], &[("MaximumConcurrency", "4")]).await;
+    let account = json!({ "AccountLimit": { "UnreservedConcurrentExecutions": 10 } });
+    let mapping = json!({ "ScalingConfig": { "MaximumConcurrency": 4 } });
+    let mappings = json!({ "EventSourceMappings": [&mapping, &mapping, &mapping] });
+    let lambda = Router::new()
+        .route("/2016-08-19/account-settings", get(async move || account.to_string()))
+        .route("/2015-03-31/event-source-mappings", get(async move || mappings.to_string()))
+        .fallback(async || RESPONSE);
+
+    assert_says(with_lambda(&stack, lambda, "smoke").await, 0, "but the stack needs 12");
+}
+
+#[tokio::test]
 async fn smoke_passes_and_warns_only_if_the_functions_could_exhaust_the_databases_connections() {
     let warning =
         "allows 60 connections, of which other applications currently use 7, but the stack needs up to";
