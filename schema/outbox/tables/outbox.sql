@@ -56,7 +56,7 @@ CREATE TABLE outbox (
     last_ending text,
     last_error text,
     -- How many claims in a row have found the job unrunnable: their process had no handler for it, or could not read
-    -- its payload. unrunnable_since is when the first of them ended.
+    -- its payload. unrunnable_since is when the first of them ended, for this job or for one that it has replaced.
     unrunnable_count integer,
     unrunnable_since timestamp with time zone,
     -- When the job's message is to be sent, or may be taken by a worker. It is null once the message has been sent, and

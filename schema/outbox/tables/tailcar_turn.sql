@@ -11,7 +11,7 @@ CREATE TABLE tailcar_turn (
     group_name text COLLATE "C" NOT NULL,
     job_type text COLLATE "C" NOT NULL,
     -- The job's position in its group, where lower numbers go first. It is drawn from tailcar_order_seq when
-    -- the job's writer commits, and a redrive does not change it.
+    -- the job's writer commits, and a redrive does not change it. An unrunnable job may draw a new one.
     place bigint NOT NULL,
     -- The state is scheduled, waiting, admitted, retrying, pausing, dead or left, which schema/README.md explains.
     -- tailcar_turn_state derives it from the job's row, except for pausing. That marks a retrying job that has paused

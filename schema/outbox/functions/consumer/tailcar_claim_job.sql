@@ -123,6 +123,9 @@ begin
             its, case result.answer when 'exhausted' then 'ATTEMPTS_EXHAUSTED' else upper(result.answer collate "C") end,
             case when result.answer = 'exhausted' and its.status = 'CLAIMED'
                  then 'the last attempt never ended: its function was killed, ran out of time or of memory'
+                      || case when its.last_ending in ('no_handler', 'bad_payload')
+                              then '. The job was unrunnable before, so its handler may not have started' else ''
+                         end
                  when result.answer = 'stale' and its.is_failure_job then 'skipped, since the dead job was redriven'
             end);
         select its.job_type, its.trace_header, dead.dead_reason, dead.last_error

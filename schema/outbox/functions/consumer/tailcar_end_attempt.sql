@@ -50,7 +50,7 @@ begin
         reason := case reason when 'UNKNOWN_JOB_TYPE' then reason else 'BAD_PAYLOAD' end;
         -- The count starts again once the missing handler has proved to exist in this destination.
         if held.unrunnable_count is null
-           or reason = 'UNKNOWN_JOB_TYPE' and tailcar_has_succeeded(held.destination, held.job_type, held.unrunnable_since) then
+           or reason = 'UNKNOWN_JOB_TYPE' and tailcar_has_handler(held.destination, held.job_type, held.unrunnable_since) then
             held.unrunnable_count := 0;
             held.unrunnable_since := clock_timestamp();
         end if;
@@ -75,6 +75,13 @@ begin
 
     if kind = 'unrunnable' then
         wait := tailcar_uncrowded_time(held.destination, held.unrunnable_count * interval '1 second') - clock_timestamp();
+        -- Such jobs return faster than a limit lets them in. So each goes to the back of its line, unless its place decides the order
+        -- of its group, or which job replaces which.
+        update tailcar_turn as turn
+           set (place, changed_by) = (nextval('tailcar_order_seq'), default)
+          from tailcar_limit as rule
+         where turn.job_id = held.job_id and rule.destination = held.destination and rule.is_limited
+           and (turn.group_name = '' or not rule.in_order and (rule.quiet is null or turn.group_name = tailcar_no_group()));
     elsif kind = 'busy' then
         -- A day is long enough to wait out a daily quota, and limits the harm of a wrong Retry-After header. The job waits only for
         -- the shortest pause, so that it runs as soon as an operator ends a longer one.

@@ -78,11 +78,12 @@ begin
                                              from tailcar_turn
                                             where (destination, state, group_name, place) = (queue, 'waiting', name, chosen))],
                                     chosen, quiet_at
-                               -- The jobs of a type that the limit does not replace all run, the oldest first.
+                               -- The jobs of a type that the limit does not replace all run, the oldest first. Such a type
+                               -- queues again after each retry, or one whose jobs keep returning would starve the others.
                                from (select case when job_type = any(rule.replaces) then max(place) else min(place) end,
                                             case when job_type = any(rule.replaces)
                                                  then least(max(enqueued_at) + rule.quiet, min(enqueued_at) + rule.at_most)
-                                                 else least(min(enqueued_at), moment)
+                                                 else least(greatest(min(enqueued_at), max(let_in_at)), moment)
                                             end
                                        from tailcar_turns(queue, name, 'waiting', (mark).waiting)
                                       where is_debounced and (running.free <= 0) is not true

@@ -1,6 +1,9 @@
 -- Implements the limit `latest`, under which only the newest job of each of job_types in a group runs. `newest` is that job's id.
 -- The function marks the group's earlier waiting and retrying jobs of the same type as STALE. It returns true if none of them is
 -- left, so that the newest job may be admitted. A job of any other type replaces nothing.
+--
+-- The newest job inherits since when those jobs have been unrunnable, or a stream of new jobs would hide a bad deploy. It inherits
+-- none of their waits, and so does not die any sooner.
 CREATE OR REPLACE FUNCTION tailcar_merge(newest text, job_types text[], moment timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -9,6 +12,7 @@ declare
     most   constant integer := 1000;
     older  text[];
     merged integer;
+    since  timestamptz;
 begin
     -- Lock the newest job first. Otherwise it could be cancelled while the older ones are made STALE, and no job at all would
     -- run.
@@ -32,12 +36,16 @@ begin
                                          order by place desc
                                          limit most) as earlier
                     where turn.job_id = newest and turn.job_type = any(job_types));
-    perform tailcar_record_death(replaced, 'STALE', 'replaced by job ' || newest)
-       from (select outbox as replaced
-               from outbox
-              where job_id = any(older) and tailcar_turn_state(outbox, moment) in ('retrying', 'waiting')
-                for update skip locked) as locked;
-    get diagnostics merged = row_count;
+    select count(tailcar_record_death(replaced, 'STALE', 'replaced by job ' || newest)),
+           min((replaced).unrunnable_since) filter (where (replaced).unrunnable_count is not null)
+      into merged, since
+      from (select outbox as replaced
+              from outbox
+             where job_id = any(older) and tailcar_turn_state(outbox, moment) in ('retrying', 'waiting')
+               for update skip locked) as locked;
+    if since is not null then
+        update outbox set (unrunnable_count, unrunnable_since) = (0, since) where job_id = newest and unrunnable_count is null;
+    end if;
     return merged = cardinality(older) and merged < most;
 end
 $function$;

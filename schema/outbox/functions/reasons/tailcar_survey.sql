@@ -6,6 +6,7 @@
 --
 -- `old_jobs` counts the jobs that have been due for 15 minutes or, if they are unrunnable, have been so for five. Jobs without a
 -- handler do not count if their type has lately succeeded here, since then only some of the consumers lack it.
+-- `affects_others` says that the jobs block ordered groups, or are unrunnable and have replaced jobs that were so too.
 CREATE OR REPLACE FUNCTION tailcar_survey(queue text, most bigint)
  RETURNS TABLE(
     job_type text,
@@ -14,7 +15,8 @@ CREATE OR REPLACE FUNCTION tailcar_survey(queue text, most bigint)
     jobs bigint,
     old_jobs bigint,
     due_since timestamp with time zone,
-    oldest_id text
+    oldest_id text,
+    affects_others boolean
 )
  LANGUAGE plpgsql
  STABLE
@@ -31,14 +33,16 @@ declare
 begin
     return query
     select job_type collate "default", phase, ending, count(*),
-           case when ending = 'no_handler' and tailcar_has_succeeded(queue, job_type, now() - interval '5 minutes') then 0
+           case when ending = 'no_handler' and tailcar_has_handler(queue, job_type, now() - interval '5 minutes') then 0
                 when ending in ('no_handler', 'bad_payload') then count(*) filter (where unrunnable_since < now() - interval '5 minutes')
                 else count(*) filter (where since < now() - interval '15 minutes')
            end,
            min(since),
            -- Each id is prefixed with its job's time, so that min finds the oldest job's id without a sort.
-           split_part(min((date_part('epoch', coalesce(started_at, since)) * 1000)::bigint || ' ' || job_id), ' ', 2)
+           split_part(min((date_part('epoch', coalesce(started_at, since)) * 1000)::bigint || ' ' || job_id), ' ', 2),
+           holds_group is true or has_inherited is true
       from (select job_id, job_type, ending, unrunnable_since, attempt_count + blocked_count >= 3 as has_many_starts,
+                   ending in ('no_handler', 'bad_payload') and unrunnable_since < enqueued_at as has_inherited,
                    case when lease_until > now() then 'running'
                         when lease_until is not null then 'lease_ended'
                         when next_at > now() and ending = 'snoozed' then 'snoozed'
@@ -59,6 +63,7 @@ begin
                    and (select true
                           from tailcar_turn
                          where destination = queue collate "C" and state = 'waiting' and group_name = turn_group
+                           and job_id <> due.job_id
                          limit 1) as holds_group
               from (select job_id, job_type, turn_group, attempt_count, blocked_count, deferred_count, claimed_by, lease_until,
                            enqueued_at, is_parked, unrunnable_since, next_attempt_at as next_at,
@@ -69,6 +74,6 @@ begin
                      limit most) as due
             -- The offset keeps the planner from evaluating a column again for each use.
             offset 0) as classified
-     group by job_type, phase, ending, has_many_starts, holds_group is true;
+     group by job_type, phase, ending, has_many_starts, holds_group is true or has_inherited is true;
 end
 $function$;

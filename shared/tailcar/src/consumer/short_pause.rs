@@ -11,6 +11,7 @@ use super::rule::Needs;
 use crate::Error;
 use crate::attempt::claim::{self, Answered, JobRef};
 use crate::fault::FaultPoint;
+use crate::handler::Dispatch;
 use crate::job::values::{interval, milliseconds};
 
 pub(super) enum Claimed {
@@ -22,11 +23,12 @@ pub(super) enum Claimed {
 /// Claims the jobs for `lease`. A consumer that must not sleep passes no `time_left`.
 pub(super) async fn claim_unless_paused(
     db: &mut PgConnection,
-    destination: &str,
+    handlers: &dyn Dispatch,
     (asked, needs): (&[JobRef], Needs),
     lease: Duration,
     time_left: Option<Duration>,
 ) -> Result<Claimed, Error> {
+    let destination = handlers.destination();
     let won = match needs {
         Needs::Nothing => claim::claim_new(&mut *db, destination, asked, lease).await?,
         _ => vec![None; asked.len()],
@@ -37,9 +39,10 @@ pub(super) async fn claim_unless_paused(
         return Ok(Claimed::Paused(rest));
     }
     let others = match &claim::unanswered(asked, &won)[..] {
-        [only] if needs != Needs::Nothing => {
-            claim::claim_suspect(db, destination, only, lease).await.map(|answer| vec![answer])
-        }
+        [only] if needs != Needs::Nothing => match claim::refuse_without_handler(db, handlers, only).await? {
+            Some(refused) => Ok(vec![refused]),
+            None => claim::claim_suspect(db, destination, only, lease).await.map(|answer| vec![answer]),
+        },
         left => claim::claim_batch(db, destination, left, lease).await,
     };
     claim::fill_in(won, others).map(Claimed::Answers)

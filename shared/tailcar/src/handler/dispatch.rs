@@ -27,6 +27,12 @@ pub trait Dispatch: Send + Sync {
     where
         Self: 'h;
 
+    /// Says why a job of this type can get no handler here, if that is certain before it is claimed.
+    #[doc(hidden)]
+    fn refusal(&self, _job_type: &str, _has_group: bool) -> Option<String> {
+        None
+    }
+
     /// If the handler of `job` is built on demand, asks for it, and returns a future that waits at most `limit` for it.
     #[doc(hidden)]
     fn build_handler(&self, _job: &ClaimedJob, _limit: Duration) -> Option<BoxFuture<'_, ()>> {

@@ -83,20 +83,23 @@ pub(crate) async fn attempts_by_type(
 }
 
 /// Returns the destinations in which [`JOBS_MIN`] jobs of one type have been unrunnable for [`UNRUNNABLE_FOR`]. Such jobs wait without
-/// failing, which must not hide a bad deploy. While no job in `unfinished` is that old, this reads nothing.
+/// failing, which must not hide a bad deploy. One is enough if it affects others, since a limit may let no more be tried.
 pub(crate) async fn unrunnable(
     db: impl PgExecutor<'_>,
     unfinished: &[Unfinished],
 ) -> Result<BTreeSet<String>, Error> {
-    let old = unfinished.iter().filter(|jobs| jobs.oldest >= UNRUNNABLE_FOR);
-    let destinations: BTreeSet<_> = old.map(|jobs| jobs.destination.as_str()).collect();
+    // Under a limit, a job's age does not say for how long it has been unrunnable.
+    let candidates = unfinished
+        .iter()
+        .filter(|jobs| jobs.oldest >= UNRUNNABLE_FOR || jobs.parked > 0 || jobs.status == "RETRY");
+    let destinations: BTreeSet<_> = candidates.map(|jobs| jobs.destination.as_str()).collect();
     let survey = Survey::read(db, &Vec::from_iter(destinations)).await?;
     let is_failing = |class: &&Class| {
         let of_type = survey.select(|other| {
             other.is_unrunnable
                 && (&other.destination, &other.job_type) == (&class.destination, &class.job_type)
         });
-        of_type.old_jobs() >= JOBS_MIN.into()
+        of_type.old_jobs() >= JOBS_MIN.into() || class.affects_others && class.old_jobs > 0
     };
     let classes = survey.classes().iter().filter(|class| class.is_unrunnable);
     Ok(classes.filter(is_failing).map(|class| class.destination.clone()).collect())

@@ -33,6 +33,8 @@ pub(crate) struct Class {
     pub is_retrying: bool,
     /// Whether these jobs wait because the last release that claimed them could not run them.
     pub is_unrunnable: bool,
+    /// Whether these jobs block ordered groups, or have replaced jobs that were unrunnable too.
+    pub affects_others: bool,
     pub jobs: u64,
     /// How many of these jobs have been due for over 15 minutes, or unrunnable for five. `tailcar_survey` has the exact rule.
     pub old_jobs: u64,
@@ -92,6 +94,7 @@ impl Survey {
             is_unrunnable: matches!(row.ending.as_deref(), Some("no_handler" | "bad_payload"))
                 && row.phase != "running",
             is_retrying: row.ending.is_some_and(|ending| ending != "snoozed") && row.phase != "running",
+            affects_others: row.affects_others,
             jobs: unsigned(row.jobs),
             old_jobs: unsigned(row.old_jobs),
             oldest_id: row.oldest_id,

@@ -2,7 +2,8 @@
 --
 -- $1 the destinations, $2 the most jobs to read in one, $3 the same if no reconciler has surveyed it lately.
 select name as "destination!", job_type as "job_type!", phase as "phase!", ending, jobs as "jobs!", old_jobs as "old_jobs!",
-       due_since as "due_since!", oldest_id as "oldest_id!", is_counted as "is_counted!", is_partial as "is_partial!"
+       due_since as "due_since!", oldest_id as "oldest_id!", affects_others is true as "affects_others!",
+       is_counted as "is_counted!", is_partial as "is_partial!"
   from unnest($1::text[]) as name
   left join lateral (select survey
                        from tailcar_outbox.tailcar_backlog
@@ -18,6 +19,6 @@ select name as "destination!", job_type as "job_type!", phase as "phase!", endin
     union all
     select *, false, true
       from jsonb_to_recordset(survey) as stored (job_type text, phase text, ending text, jobs bigint, old_jobs bigint,
-                                                 due_since timestamptz, oldest_id text)
+                                                 due_since timestamptz, oldest_id text, affects_others boolean)
      where exists (select from front where is_partial)) as class
  order by 1, 2, due_since, oldest_id

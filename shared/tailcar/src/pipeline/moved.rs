@@ -14,7 +14,6 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::Pipeline;
-use crate::attempt::claim::ClaimedJob;
 use crate::handler::dispatch::AnyHandler;
 use crate::process::telemetry::panic_message;
 use crate::{JobType, Start};
@@ -53,10 +52,10 @@ impl SharedHandler {
         drop(timeout_at(until, self.built.subscribe().wait_for(Option::is_some)).await);
     }
 
-    /// Returns why `job` must not run outside its type's destination, if it must not. Its order and its share of a limit are
+    /// Returns why a job must not run outside its type's destination, if it must not. Its order and its share of a limit are
     /// counted in the destination in which it waits, apart from those of newer jobs.
-    pub(super) fn obstacle(&self, job: &ClaimedJob, waits_under_limit: bool) -> Option<&'static str> {
-        if job.claim.group().is_some() {
+    pub(super) fn obstacle(&self, has_group: bool, waits_under_limit: bool) -> Option<&'static str> {
+        if has_group {
             Some("it has a group")
         } else {
             (self.is_limited || waits_under_limit).then_some("one of the two destinations has a limit")

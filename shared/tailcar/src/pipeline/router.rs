@@ -108,12 +108,12 @@ impl Router {
     }
 
     /// Returns the handler for a job whose type is not declared for this destination, or says why there is none.
-    fn for_moved(&self, job: &ClaimedJob) -> Result<&SharedHandler, String> {
-        let (name, here) = (&job.job_type, self.destination);
+    fn for_moved(&self, name: &str, has_group: bool) -> Result<&SharedHandler, String> {
+        let here = self.destination;
         let shared = self
             .shared(name)
             .ok_or_else(|| format!("the pipeline has no handler for {name} jobs in {here}"))?;
-        let Some(obstacle) = shared.obstacle(job, self.is_limited) else { return Ok(shared) };
+        let Some(obstacle) = shared.obstacle(has_group, self.is_limited) else { return Ok(shared) };
         let own = shared.job_type.destination;
         Err(format!(
             "{name} jobs now belong to {own}, and this one cannot run in {here}, since {obstacle}. Stop the type's writers, let its \
@@ -147,19 +147,25 @@ impl Dispatch for Router {
     where
         Self: 'h,
     {
-        match self.declared(&job.job_type) {
-            Some(handler) => Ok(Arc::clone(handler)),
-            None => {
-                Ok(self.for_moved(job).and_then(SharedHandler::handler).map_err(Unrunnable::NoHandler)?)
-            }
+        if let Some(handler) = self.declared(&job.job_type) {
+            return Ok(Arc::clone(handler));
         }
+        let shared = self.for_moved(&job.job_type, job.claim.group().is_some());
+        Ok(shared.and_then(SharedHandler::handler).map_err(Unrunnable::NoHandler)?)
+    }
+
+    fn refusal(&self, job_type: &str, has_group: bool) -> Option<String> {
+        if self.declares(job_type) { None } else { self.for_moved(job_type, has_group).err() }
     }
 
     fn build_handler(&self, job: &ClaimedJob, limit: Duration) -> Option<BoxFuture<'_, ()>> {
         if self.declares(&job.job_type) {
             return None;
         }
-        let shared = self.for_moved(job).ok().filter(|shared| !shared.is_built())?;
+        let shared = self
+            .for_moved(&job.job_type, job.claim.group().is_some())
+            .ok()
+            .filter(|shared| !shared.is_built())?;
         Some(shared.build(limit).boxed())
     }
 }

@@ -13,3 +13,4 @@ mod refunds;
 mod rules;
 mod steering;
 mod ungrouped;
+mod unrunnable;

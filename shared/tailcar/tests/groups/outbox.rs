@@ -244,7 +244,7 @@ impl Outbox {
             format!("update {table} set {};", each.collect::<Vec<_>>().join(", "))
         };
         let updates = [
-            earlier("outbox", "next_attempt_at enqueued_at lease_until last_requeued_at send_at sent_at hidden_until"),
+            earlier("outbox", "next_attempt_at enqueued_at lease_until last_requeued_at send_at sent_at hidden_until unrunnable_since"),
             earlier("job_success", "enqueued_at finished_at sent_at"),
             earlier("job_death", "enqueued_at finished_at dismissed_at sent_at"),
             earlier("lane", "paused_at paused_until"),

@@ -23,7 +23,7 @@ async fn page_of(outbox: &Outbox, key: &str) -> String {
     get(outbox, &format!("/pipeline/jobs/{}", job(key).id())).await
 }
 
-async fn problems(outbox: &Outbox) -> Vec<String> {
+pub async fn problems(outbox: &Outbox) -> Vec<String> {
     let now: Value = serde_json::from_str(&get(outbox, "/v1/pipeline").await).unwrap();
     now["problems"]
         .as_array()

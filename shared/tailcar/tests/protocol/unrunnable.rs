@@ -107,3 +107,23 @@ async fn many_unrunnable_jobs_return_a_few_at_a_time(db: PgPool) {
         "select count(*) from outbox group by date_trunc('second', send_at) order by 1 desc limit 1";
     assert!(whole(&db, busiest_second).await <= 200);
 }
+
+#[testkit::test(OwnSchema)]
+async fn successes_of_a_type_that_has_moved_away_do_not_excuse_the_jobs_that_are_refused(db: PgPool) {
+    for _ in 0..3 {
+        queued_job(&db).await;
+    }
+    claim_without_handler(&db).await;
+    execute(
+        &db,
+        "update outbox set unrunnable_since = now() - interval '5 min';
+         insert into tailcar_job_type values ('news', 'elsewhere', 8, null, '1 s', '1 s', '{}', '', now())",
+    )
+    .await;
+    succeed_in(&db, "destination").await;
+
+    claim_without_handler(&db).await;
+
+    assert_eq!(whole(&db, "select min(unrunnable_count)::bigint from outbox").await, 2);
+    assert!(!Gauges::read(&db, Vec::new(), [].into()).await.unwrap().failing.is_empty());
+}

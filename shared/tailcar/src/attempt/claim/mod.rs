@@ -7,6 +7,7 @@
 //! An answer that lets a message be deleted must rest on a row that was read under its lock, or on a fact that cannot change again:
 //! a generation that has ended stays so, since a redrive begins a new one with its own message.
 
+mod refusal;
 mod row;
 mod simulated;
 
@@ -18,6 +19,7 @@ use sqlx::types::Uuid;
 use sqlx::{PgExecutor, PgPool};
 use tracing::warn;
 
+pub(crate) use self::refusal::refuse_without_handler;
 pub(crate) use self::row::{Row, unreadable};
 use super::Unfinished;
 use super::answer::Answer;

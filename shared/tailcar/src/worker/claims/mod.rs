@@ -251,6 +251,11 @@ impl Claims {
         asked: &JobRef,
         history: &History,
     ) -> Result<Answered, Error> {
+        if !self.router.declares(&history.job_type)
+            && let Some(refused) = claim::refuse_without_handler(db, &*self.router, asked).await?
+        {
+            return Ok(refused);
+        }
         let answered =
             claim::claim_suspect(&mut *db, self.destination, asked, self.worker.leases.length).await?;
         match answered.answer {

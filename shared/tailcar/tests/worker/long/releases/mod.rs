@@ -265,3 +265,37 @@ LIMIT exports its pipeline has changed the limits from "none" to "destination ra
     assert_eq!(text(&db, &who).await, "true");
     assert!(get(&tailcar::api::direct(db.clone()), "/pipeline/actions").await.contains("from 35 to 40 days"));
 }
+
+#[testkit::test(OwnSchema)]
+async fn host_without_a_handler_never_commits_the_claim_of_an_only_attempt(db: PgPool) {
+    set_up(&db).await;
+    let watch = "create table committed (job_id text);
+                 create function note_claim() returns trigger language plpgsql security definer set search_path from current as $$
+                 begin
+                     insert into committed select job_id from outbox where job_id = new.job_id and status = 'CLAIMED';
+                     return null;
+                 end $$;
+                 create constraint trigger note_claim after update on outbox initially deferred for each row
+                     execute function note_claim()";
+    execute(&db, watch).await;
+    for host in [Host::Worker, Host::Lambda] {
+        for (release, error) in
+            [(Release { export_in: None, ..FIRST }, "no handler"), (MOVED, "it has a group")]
+        {
+            let enqueue = "delete from job; delete from committed;
+                           select tailcar_enqueue_in_group('acme', 'export', destination => 'default', max_attempts => 1)";
+            execute(&db, enqueue).await;
+
+            let lacking = Deployed::start(&db, host, release).await;
+            skip_waits_until(&db, "select unrunnable_count >= 2 from outbox").await;
+            lacking.stop().await;
+
+            assert_eq!(text(&db, "select count(*) from committed").await, "0", "{host:?}");
+            assert!(text(&db, "select last_error from outbox").await.contains(error));
+            let able = Deployed::start(&db, host, FIRST).await;
+            skip_waits_until(&db, ALL_DONE).await;
+            able.stop().await;
+            assert_each_ran_once(&db).await;
+        }
+    }
+}
