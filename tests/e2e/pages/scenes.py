@@ -2,7 +2,7 @@
 
 EMPTY = """truncate job, job_failure, integration_event, lane, quarantined_message, operator_action, tailcar_throughput,
                     tailcar_job_type, tailcar_limit, tailcar_group_note, tailcar_group_look, tailcar_admission,
-                    tailcar_worker, tailcar_type_throughput, tailcar_backlog"""
+                    tailcar_worker, tailcar_type_throughput, tailcar_backlog, tailcar_stored_schedule"""
 
 GROUPS = (
     """insert into tailcar_limit (destination, concurrency, in_order, group_rate, group_period, digest, held_until, applied_until)

@@ -17,6 +17,7 @@ from . import axe
 
 NARROW = {"width": 360, "height": 740}
 WIDE = {"width": 1280, "height": 800}
+TABLET_WIDTHS = (780, 900, 1030)
 SCREENSHOTS = HOME / "screenshots"
 
 
@@ -85,6 +86,10 @@ class PageTest(unittest.TestCase):
     def check(self, name):
         """Checks the open page's accessibility and width, light and dark, wide and narrow, and keeps screenshots."""
         page = self.site.page
+        for width in TABLET_WIDTHS:
+            page.set_viewport_size({"width": width, "height": 800})
+            with self.subTest(page=name, width=width):
+                self.assertFalse(self.site.is_too_wide())
         for size, scheme in ((WIDE, "light"), (WIDE, "dark"), (NARROW, "dark"), (NARROW, "light")):
             page.set_viewport_size(size)
             page.emulate_media(color_scheme=scheme)

@@ -14,7 +14,7 @@ class Pages(ConsoleTest):
     def test_empty_pages_say_so(self):
         self.expect_heading("Healthy")
         expect(self.page.get_by_role("banner")).to_contain_text("Tailcar / tailcar")
-        for name in ("Pipeline", "Jobs", "Events", "Groups", "Job types", "Workers", "Quarantine", "Audit log"):
+        for name in ("Pipeline", "Jobs", "Events", "Groups", "Job types", "Schedules", "Workers", "Quarantine", "Audit log"):
             self.click("link", name)
             expect(self.page.locator(".empty").first).to_be_visible()
             self.check(f"empty-{name.split()[0].lower()}")
@@ -25,8 +25,9 @@ class Pages(ConsoleTest):
         self.check("busy")
         self.click("link", "15 minutes")
         self.check("busy-minutes")
-        self.click("link", "Job types")
+        self.click("link", "Schedules")
         expect(self.page.get_by_role("row").filter(has_text="0 3 1 * *")).to_contain_text("in ")
+        self.click("link", "Job types")
         self.check("types")
         self.click("link", "send-receipt")
         self.click("link", "7 days")
@@ -69,6 +70,12 @@ class Pages(ConsoleTest):
     def test_blocked_group_leads_to_the_job_that_holds_it(self):
         self.show("/pipeline", *scenes.GROUPS)
         self.check("groups-verdict")
+        with self.page.expect_navigation():
+            self.page.locator("#verdict .text a").first.click()
+        expect(self.page.locator("#live .banner.bad")).to_contain_text("It blocks the ordered group account 1 of bookings")
+        self.click("link", "account 1")
+        expect(self.page.locator("tbody tr")).to_have_count(4)
+        self.show("/pipeline")
         self.click("link", 'A dead job blocks the group "account 1"')
         self.check("groups")
         links = self.page.get_by_role("row").filter(has_text="blocked").locator("a[href*='/jobs/']")
@@ -77,8 +84,10 @@ class Pages(ConsoleTest):
         expect(self.page.locator("#reason")).to_contain_text("That job is dead")
         self.check("job-parked")
         with self.page.expect_navigation():
-            self.page.locator("#reason a").click()
+            self.page.locator("#reason a").first.click()
         expect(self.page.get_by_text("B-1", exact=True)).to_be_visible()
+        self.click("button", "Dismiss…")
+        expect(self.page.locator("form.card")).to_contain_text("later jobs of the ordered group account 1 of bookings will run")
 
     def test_hostile_keys_payloads_errors_and_messages_stay_text(self):
         text = f"$text${HOSTILE}$text$"
@@ -123,6 +132,32 @@ class Pages(ConsoleTest):
         self.click("link", "invoice")
         self.check("long-reason-job")
 
+    def test_failing_schedule_leads_to_its_error_and_the_others_are_paged_and_searched(self):
+        self.show(
+            "/pipeline",
+            "select tailcar_set_schedule('report', 'customer-' || n, '0 9 * * MON', 'Asia/Tokyo') from generate_series(101, 250) n",
+            f"select tailcar_set_schedule('report', $${HOSTILE}$$, '0 9 * * *', group_name => $${HOSTILE}$$)",
+            """update tailcar_stored_schedule set recent_ticks = array[now()], recent_job_ids = array[job_id]
+                 from tailcar_enqueue_job('report', key => 'tick:customer-101') where key = 'customer-101'""",
+            "update tailcar_stored_schedule set next_tick = now() + interval '3 days'",
+            f"update tailcar_stored_schedule set error = key, failed_at = now() where key = $${HOSTILE}$$",
+        )
+        rows = self.page.locator("tbody tr")
+        self.check("schedule-verdict")
+        self.click("link", "cannot enqueue its jobs")
+        expect(rows.locator("td[data-heading=Error]")).to_have_text(HOSTILE)
+        self.check("schedule-failing")
+        self.click("link", "Schedules")
+        expect(rows).to_have_count(100)
+        self.click("link", "Next page")
+        expect(rows).to_have_count(51)
+        self.page.get_by_label("Key or text").fill("customer-10")
+        self.click("button", "Filter")
+        expect(rows).to_have_count(9)
+        self.check("schedules")
+        self.click("link", "queued")
+        expect(self.page.locator(".facts")).to_contain_text(":customer-101")
+
     def test_unknown_job_is_said_to_be_unknown(self):
         self.show(f"/pipeline/jobs/{'0' * 64}")
         self.expect_heading("Not found")
@@ -141,7 +176,7 @@ class Actions(ConsoleTest):
         site.open(next(word for word in alarm.split() if word.startswith("http")))
         self.expect_heading("1 problem")
         news.get_by_role("button", name="Pause…").click()
-        page.get_by_label("Pause for").select_option("4 hours")
+        page.get_by_label("Pause for").fill("4 hours")
         self.check("pause")
         self.confirm("Pause", "the feed is down")
         self.expect_heading("news is paused")
@@ -174,8 +209,57 @@ class Actions(ConsoleTest):
         chart = page.get_by_role("region", name="news")
         expect(chart.locator("figcaption").first).to_contain_text("5 succeeded")  # with the four that were enqueued beside it
         self.click("link", "Audit log")
-        expect(page.locator("td[data-heading=Action]")).to_have_text(["Redrive", "Redrive preview", "Resume news", "Pause news"])
+        expect(page.locator("td[data-heading=Action]")).to_have_text(["Redrive", "Resume news", "Pause news"])
         self.check("audit")
+
+    def test_result_refreshes_itself_and_neither_a_reload_nor_going_back_repeats_its_action(self):
+        self.show("/pipeline/jobs?state=scheduled&search=account:4107", scenes.BUSY)
+        self.click("button", "Cancel…")
+        self.confirm("Cancel 1 job", "closed")
+        self.site.sql("update operator_action set why = 'as recorded' where not dry_run")
+
+        expect(self.page.get_by_text("as recorded")).to_be_visible(timeout=30_000)
+        self.page.reload()
+        self.expect_heading("1 job cancelled")
+        self.page.go_back()
+        self.confirm("Cancel 1 job", "again")
+
+        self.expect_heading("1 job cancelled")
+        self.assertEqual(self.site.sql("select why from operator_action where not dry_run"), [["as recorded"]])
+
+    def test_pause_from_an_older_tab_does_not_shorten_the_one_in_force_unasked(self):
+        self.show("/pipeline/pause?destination=mail", scenes.BUSY)
+        self.assertEqual(self.site.run(self.site.now["aws"], "pause", "mail", "--minutes=4h", "--why=outage")[0], 0)
+
+        self.page.get_by_label("Pause for").fill("20")
+        self.confirm("Pause", "shorter")
+
+        expect(self.page.get_by_role("alert")).to_contain_text("Nothing was changed")
+        expect(self.page.locator("form.card")).to_contain_text("replaces that one, even if it is shorter")
+        self.check("pause-in-force")
+        self.page.get_by_label("Pause for").fill("20")
+        self.confirm("Pause", "shorter")
+        self.page.reload()
+        self.click("link", "Audit log")
+        expect(self.page.locator("td[data-heading=Result]")).to_have_text(["paused for 20 min", "paused for 4 h"])
+
+    def test_backlog_and_dead_reason_lead_to_their_jobs_and_the_audit_log_names_keys_and_skipped_jobs(self):
+        self.show("/pipeline", scenes.BUSY, scenes.OUTAGE)
+        with self.page.expect_navigation():
+            self.page.locator("#destination-mail td[data-heading=Backlog] a").first.click()
+        expect(self.page.locator("tbody tr")).to_have_count(50)
+
+        self.show("/pipeline/jobs?state=dead&contains=ATTEMPTS_EXHAUSTED")
+        self.click("button", "Redrive…")
+        self.site.sql(
+            "update job_death set dismissed_at = now() from job where job.job_id = job_death.job_id and job_key > 'order:7001'"
+        )
+        self.confirm("Redrive 25 jobs", "it is back")
+
+        self.click("link", "Audit log")
+        expect(self.page.locator("td[data-heading=Result]")).to_have_text(
+            "1 redriven, 24 skipped (modified since the preview)order:7001"
+        )
 
     def test_keyboard_alone_finds_and_cancels_a_job(self):
         self.show("/pipeline", scenes.BUSY)
@@ -196,7 +280,7 @@ class Actions(ConsoleTest):
         self.site.sql(f"{scenes.BUSY}; {scenes.OUTAGE}")
         for query, button, confirmation, result in [
             ("state=scheduled&search=account:410", "Cancel…", "Cancel 9 jobs", "9 jobs cancelled"),
-            ("state=scheduled&destination=invoices", "Run now…", "Run 77 jobs now", "77 jobs woken"),
+            ("state=scheduled&destination=invoices", "Run now…", "Run 77 jobs now", "77 jobs made due"),
             ("state=dead", "Dismiss…", "Dismiss 25 jobs", "25 jobs dismissed"),
         ]:
             self.show(f"/pipeline/jobs?{query}")
@@ -244,13 +328,13 @@ class Refresh(ConsoleTest):
         self.expect_heading("1 problem")
 
     def test_failure_is_shown_until_a_refresh_succeeds(self):
-        self.site.sql("alter view tailcar_outbox.lane rename to gone")
+        self.site.sql("alter table tailcar_outbox.lane rename to gone")
         try:
             self.refresh()
             expect(self.page.get_by_role("alert")).to_contain_text("HTTP 503")
             self.check("refresh-failed")
         finally:
-            self.site.sql("alter view tailcar_outbox.gone rename to lane")
+            self.site.sql("alter table tailcar_outbox.gone rename to lane")
         self.refresh()
         expect(self.page.get_by_role("alert")).to_be_hidden(timeout=60_000)
         self.site.errors[:] = [error for error in self.site.errors if "503" not in error]

@@ -55,11 +55,11 @@ class DeleteAndCopy(ConsoleTest):
         self.check("copy-preview")
         self.confirm("Copy 1 job", TEXT)
         self.expect_heading("1 job copied")
-        expect(self.page.locator(".banner")).to_contain_text(f"with the key {TEXT}:copy-")
+        expect(self.page.locator("tbody")).to_contain_text(f"{TEXT}:copy-")
         self.check("copy-result")
 
         self.page.reload()
-        expect(self.page.locator(".banner")).to_contain_text("has already been confirmed")
+        self.expect_heading("1 job copied")
         copies = self.site.sql(f"select payload ->> 'cc', payload ->> 'cents' from jobs where job_id <> '{job_id}'")
         self.assertEqual(copies, [[TEXT, "12345678901234567.89"]])
         self.show(f"/pipeline/jobs/{job_id}")
@@ -101,5 +101,5 @@ class DeleteAndCopy(ConsoleTest):
         self.confirm("Delete 1 job", "erasure")
 
         self.expect_heading("No jobs deleted")
-        expect(self.page.locator(".banner")).to_contain_text("needs a new preview")
+        expect(self.page.locator("#live .banner")).to_contain_text("needs a new preview")
         self.assertEqual(self.site.sql("select job_key from job"), [["B-1"]])
