@@ -53,7 +53,9 @@ fn peak_mib() -> u64 {
     kib.unwrap_or(0) / 1024
 }
 
-async fn measure(db: PgPool) {
+async fn measure(scratch: PgPool) {
+    let options = (*scratch.connect_options()).clone().options([("search_path", "tailcar_outbox")]);
+    let db = PgPoolOptions::new().connect_lazy_with(options);
     set_schedules(&db).await;
     let pipeline = || {
         Pipeline::new()
@@ -63,7 +65,7 @@ async fn measure(db: PgPool) {
     let pool = PgPoolOptions::new().max_connections(10).connect_lazy_with((*db.connect_options()).clone());
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let (began, memory_before) = (Instant::now(), peak_mib());
-    let worker = tokio::spawn(Worker::new(pool, pipeline).run_until(stopped));
+    let worker = tokio::spawn(Worker::new(pool.clone(), pipeline).run_until(stopped));
 
     let is_due = "select count(*) from (select from tailcar_stored_schedule where due_at < now() order by due_at limit 1) as due";
     while whole(&db, is_due).await > 0 {
@@ -80,7 +82,9 @@ async fn measure(db: PgPool) {
     let done = whole(&db, "select count(*) from job_success where job_type = 'report'").await;
     println!("enqueued {ticks} ticks in {time:.1?}, and ran {done} of them meanwhile");
     println!("the process grew by {growth} MiB, and the slowest other job was done after {wait} ms");
-    assert_eq!(ticks, SCHEDULES.into());
+    db.close().await;
+    pool.close().await;
+    assert_eq!(ticks, i64::from(SCHEDULES));
     assert!(time <= TIME_MAX && growth <= GROWTH_MIB_MAX && wait <= OTHER_WAIT_MS_MAX);
 }
 
