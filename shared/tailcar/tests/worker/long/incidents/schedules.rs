@@ -53,3 +53,29 @@ async fn skipped_tick_and_expired_tick_each_name_their_schedule(db: PgPool) {
     expect_problem(&db, &["dead_jobs: ", &expired]).await;
     worker.stop().await;
 }
+
+#[testkit::test(OwnSchema)]
+async fn stored_schedule_of_an_undeclared_type_fails_until_a_worker_handles_it(db: PgPool) {
+    execute(&db, &format!("select tailcar_set_schedule('report', 'acme', '{}')", *YEARLY)).await;
+    let other = Running::spawn(Service::quick().worker(&db));
+
+    let problem = expect_problem(&db, &["\"acme\" of report", "start or deploy a pipeline"]).await;
+
+    let jobs = || Pipeline::new().external(async |_: Job<Report>| anyhow::Ok(()));
+    let worker = Running::spawn(Worker::new(pool(&db, 3), jobs));
+    expect_cure(&db, "failing_schedule", &problem).await;
+    worker.stop().await;
+    other.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn stored_schedule_is_overdue_until_a_worker_starts(db: PgPool) {
+    execute(&db, &format!("select tailcar_set_schedule('call', 'acme', '{}')", *YEARLY)).await;
+    execute(&db, "update tailcar_stored_schedule set due_at = now() - interval '6 min'").await;
+
+    let problem = expect_problem(&db, &["\"acme\" of call has been overdue", "Start a worker"]).await;
+
+    let worker = Running::spawn(Service::quick().worker(&db));
+    expect_cure(&db, "overdue_schedule", &problem).await;
+    worker.stop().await;
+}
