@@ -19,11 +19,8 @@ async fn pause_is_named_only_where_it_holds_a_job_back(db: PgPool) {
     let shows_pause = |key| on_a_terminal(&url, &format!("show {key}")).contains("destination resumes at");
 
     assert_says(tailcar(&url, "pause mail --until-resumed --why outage"), 0, "mail");
-    assert_says(
-        tailcar(&url, "redrive ada --rate 3 --why back --yes"),
-        0,
-        "mail is paused: jobs that become due",
-    );
+    assert_says(tailcar(&url, "redrive ada --rate 3 --why back --yes"), 2, "resume it first");
+    assert_says(tailcar(&url, "redrive ada --why back --yes"), 0, "mail is paused: its jobs wait");
     assert_eq!(["ada", "bob"].map(shows_pause), [true, false]);
 
     assert_says(tailcar(&url, "resume mail --why back"), 0, "mail");
