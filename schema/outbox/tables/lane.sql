@@ -7,8 +7,8 @@ CREATE TABLE lane (
     lease_token uuid,
     lease_until timestamp with time zone,
     failure_count integer NOT NULL DEFAULT 0,
-    -- This is set while sending to the destination's queue fails. The relay sends nothing before this time, and then
-    -- tries a single event to see whether the queue has recovered.
+    -- This is set while sending to the destination's queue fails. If a relay has failed, relays send nothing before
+    -- this time. The next sender tries a single event to see whether the queue has recovered.
     retry_at timestamp with time zone,
     last_error text,
     -- How many pauses have followed each other without a success in between. When handlers keep answering busy, this
@@ -29,6 +29,8 @@ CREATE TABLE lane (
     worker_token uuid,
     -- When a handler last began a pause.
     paused_at timestamp with time zone,
+    -- The workers that send this event queue's events, by a random id. Read it through tailcar_senders.
+    senders jsonb NOT NULL DEFAULT '{}'::jsonb,
     CONSTRAINT lane_pkey PRIMARY KEY (destination),
     CONSTRAINT lane_backs_off_after_failure CHECK ((failure_count = 0) = (retry_at IS NULL)),
     CONSTRAINT lane_failure_count_not_negative CHECK (failure_count >= 0),

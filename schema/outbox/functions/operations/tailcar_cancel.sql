@@ -1,5 +1,5 @@
 -- Cancels a job for tailcar_cancel_job, which has the outcomes, or for an operator. Only if by_service is true is a later request
--- with the job's key a conflict (see tailcar_difference).
+-- with the job's key a conflict (see tailcar_difference). An operator can also cancel an integration event that is not sent yet.
 CREATE OR REPLACE FUNCTION tailcar_cancel(job_id text, by_service boolean, OUT outcome text, OUT was text)
  RETURNS record
  LANGUAGE plpgsql
@@ -11,13 +11,20 @@ declare
     id   constant text collate "C" := job_id;
     its  outbox;
     dead job_death;
+    kind text;
 begin
-    -- When an integration event dies, it gets a job of the type tailcar-event, through which an operator can redrive it. Such a
-    -- job is reported as UNKNOWN, since cancelling it would not stop the relay from sending the redriven event.
-    perform from job where job.job_id = id and job_type <> 'tailcar-event' for no key update;
-    if not found then
-        outcome := 'UNKNOWN';
-        return;
+    select job_type into kind from job where job.job_id = id for no key update;
+    if coalesce(kind, 'tailcar-event') = 'tailcar-event' then
+        if by_service then
+            outcome := 'UNKNOWN';
+            return;
+        end if;
+        its := tailcar_withdraw_event(id, null, 'CANCELLED', 'cancelled by an operator');
+        if its.job_id is null and kind is null then
+            was := (select 'succeeded' from integration_event where event_id = id and published_at is not null);
+            outcome := case when was is null then 'UNKNOWN' else 'FINISHED' end;
+            return;
+        end if;
     end if;
     outcome := 'FINISHED';
 

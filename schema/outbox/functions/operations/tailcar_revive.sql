@@ -36,7 +36,9 @@ begin
       join job on job.job_id = id collate "C";
 
     update integration_event
-       set (status, send_round, attempt_count, next_attempt_at, dead_reason, last_error) = ('NEW', send_round + 1, 0, send_from, null, null)
+       set (status, send_round, attempt_count, dead_reason, last_error) = ('NEW', send_round + 1, 0, null, null),
+           -- tailcar_raise_floor relies on this not being in the past.
+           next_attempt_at = greatest(send_from, clock_timestamp())
      where event_id = id collate "C" and (status = 'DEAD') is true;
     if not found then
         perform tailcar_record_death(outbox, 'UNSENDABLE', 'EMPTY_BODY: the event has been deleted')

@@ -1,7 +1,7 @@
--- Returns the process id of the session whose open transaction has locked a job. It misses a lock that is shared, or was taken
--- within a savepoint.
-CREATE OR REPLACE FUNCTION tailcar_locked_by(id text)
- RETURNS integer
+-- Returns the one of tailcar_open_transactions that has locked a job, or nulls. It misses a lock that is shared, or was taken within
+-- a savepoint.
+CREATE OR REPLACE FUNCTION tailcar_locked_by(id text, OUT process integer, OUT prepared_as text, OUT since timestamp with time zone)
+ RETURNS record
  LANGUAGE plpgsql
  STABLE
  SET enable_seqscan TO 'off'
@@ -11,6 +11,8 @@ declare
     -- A transaction that locks or changes a row leaves its id in xmax.
     locker constant xid := (select xmax from outbox where job_id = id collate "C" and xmax <> 0 and xmax <> xmin);
 begin
-    return (select pid from pg_stat_activity where locker is not null and backend_xid = locker limit 1);
+    select its.process, its.prepared_as, its.since into process, prepared_as, since
+      from tailcar_open_transactions() as its
+     where locker is not null and its.id = locker;
 end
 $function$;

@@ -9,33 +9,20 @@ CREATE OR REPLACE FUNCTION tailcar_bury(ids text[], rounds integer[], reasons te
 AS $function$
 declare
     refused record;
-    queue   text;
     its     outbox;
     dead    bigint := 0;
     bytes   bigint := 0;
 begin
     for refused in select * from unnest(ids, rounds, reasons, errors) as asked (id, round, reason, error) loop
-        update integration_event
-           set status = 'DEAD', dead_reason = refused.reason, last_error = refused.error, job_id = event_id
-         where event_id = refused.id and send_round = refused.round and published_at is null and dead_reason is null
-        returning destination into queue;
-        if found then
-            -- An integration event gets a job, so that people find, redrive and dismiss it like any other.
-            with stand_in as (
-                insert into job (job_id, job_type, destination, payload) values (refused.id, 'tailcar-event', queue, '{}')
-                    on conflict do nothing
-                returning job_id, job_type, destination
-            )
-            insert into outbox (job_id, job_type, destination, max_attempts) select *, 1 from stand_in;
-            select * into its from outbox where job_id = refused.id for update;
-        else
+        its := tailcar_withdraw_event(refused.id, refused.round, refused.reason, refused.error);
+        if its.job_id is null then
             select * into its
               from outbox
              where job_id = refused.id and send_round = refused.round and sent_at is null and job_type <> 'tailcar-event'
                and (lease_until > now()) is not true
                for update skip locked;
         end if;
-        continue when not found;
+        continue when its.job_id is null;
 
         perform tailcar_record_death(its, 'UNSENDABLE', refused.reason || ': ' || refused.error);
         dead := dead + 1;

@@ -55,10 +55,14 @@ select place.destination as "destination!", job_type as "job_type!", status as "
         where state = 'scheduled'
        union all
        -- Those that wait for their turn are only as late as the admission is. But the whole wait counts for a job without a
-       -- group that shares a group's limit, since its writer may know nothing of that limit.
+       -- group that shares a group's limit, since its writer may know nothing of that limit. A job that is locked cannot be
+       -- admitted, so it is as late as its lock is old.
        (select job_type, case when admitted_at is null then 'PENDING' else 'RETRY' end,
                case when group_name = tailcar_outbox.tailcar_no_group()
                          and (select tailcar_outbox.tailcar_limits_groups(place.destination)) then enqueued_at
+                    when (select min(since) < now() - interval '1 minute' from tailcar_outbox.tailcar_open_transactions())
+                    then least((select tailcar_outbox.tailcar_admission_due_at(place.destination)),
+                               (select greatest(since, enqueued_at) from tailcar_outbox.tailcar_locked_by(job_id) where since is not null))
                     else (select tailcar_outbox.tailcar_admission_due_at(place.destination))
                end,
                true

@@ -85,7 +85,12 @@ pub(super) async fn pass<S: Sender>(
     lease: &Lease,
     position: &mut ReadPosition,
 ) -> Result<Option<bool>, Stop> {
-    let (probes, start) = (lease.failures() > 0, position.begin_pass(lane.rescans, lane.destination));
+    let probes = lease.failures() > 0;
+    let start = if lane.is_fifo() {
+        lane.floor().await.map_err(Stop::Database)?
+    } else {
+        position.begin_pass(lane.rescans, lane.destination)
+    };
     let state = Mutex::new(PassState { position, found: false, answered: false, stop: None });
     let in_flight = Semaphore::new(lane.settings.in_flight);
     let pass = Pass { lane, lease, probes, started: Instant::now(), in_flight, state };
@@ -176,7 +181,7 @@ impl<'a, S: Sender> Pass<'a, S> {
         let Lane { db, destination, .. } = *self.lane;
         let batch = if self.lane.is_fifo() {
             let key = std::mem::take(&mut self.state().position.key);
-            db.run(async |db| outbox::read_ordered(db, destination, &key, bounds).await).await
+            db.run(async |db| outbox::read_ordered(db, destination, after, &key, bounds).await).await
         } else {
             db.run(async |db| outbox::read_due(db, destination, after, bounds).await).await
         };

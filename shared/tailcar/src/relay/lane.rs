@@ -6,7 +6,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use super::batch::CALL_BYTES_MAX;
+use super::floor::Floor;
 use super::lease::Holder;
+use super::outbox::Cursor;
 use super::report::LaneReport;
 use super::rescans::Rescans;
 use super::run_time::RunTime;
@@ -29,10 +31,11 @@ pub(super) enum Stop {
 
 pub(super) struct Lane<'a, S> {
     pub db: &'a BoundedPool,
-    pub holder: Holder,
+    pub holder: Holder<'a>,
     pub sender: &'a S,
     pub settings: &'a Settings,
     pub rescans: &'a Rescans,
+    pub floor: &'a tokio::sync::Mutex<Floor>,
     pub destination: &'a str,
     pub queue_url: &'a str,
     /// The time that this invocation of the relay has left. When it is over, nothing more is read or sent.
@@ -61,6 +64,20 @@ impl<S: Sender> Lane<'_, S> {
             Err(_) => return Err(Stop::BackOff(format!("no response: timed out after {timeout:?}"))),
         };
         Ok(*known().insert(max))
+    }
+
+    /// Returns where the reads of a FIFO queue begin.
+    pub(super) async fn floor(&self) -> Result<Cursor, crate::Error> {
+        if self.rescans.is_start_cheap() {
+            return Ok(Cursor::START);
+        }
+        let mut floor = self.floor.lock().await;
+        // An event without an ordering key can still appear before the floor.
+        self.rescans.rewind(self.destination, &mut floor.cursor);
+        if floor.is_due() {
+            self.db.run(async |db| floor.raise(db, self.destination).await).await?;
+        }
+        Ok(floor.cursor)
     }
 
     #[expect(

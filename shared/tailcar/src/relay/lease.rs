@@ -3,13 +3,14 @@
 //!
 //! A relay leases a destination before it sends to it, by the database's clock. Each write to the row compares the lease's
 //! token, so a relay that was frozen for longer than its lease cannot change a row that another relay has leased since. If the
-//! queue fails, all relays back off from the destination, and its events lose no attempts. Nothing here reads events.
+//! queue fails, all of a stack's relays back off from the destination, and its events lose no attempts. Nothing here reads events.
 
 use std::time::Duration;
 
 use sqlx::{PgConnection, PgExecutor};
 use uuid::Uuid;
 
+use super::worker::WorkerSender;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::{error_text, interval, milliseconds};
@@ -36,18 +37,18 @@ impl Lease {
 }
 
 /// The kind of process that takes a lease.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Holder {
+#[derive(Clone, Copy, Debug)]
+pub enum Holder<'a> {
     Relay,
     /// A worker that sends integration events. Unlike a relay's, its lease does not tell other workers that a stack is deployed.
-    Worker,
+    Worker(&'a WorkerSender),
 }
 
 /// What happened when a relay tried to lease a destination.
 #[derive(Debug)]
 pub enum Taken {
     Ours(Lease),
-    /// Another relay holds the destination's lease.
+    /// Another relay holds the destination's lease, or workers disagree about its queue.
     Held,
     /// The destination's queue has failed, and no relay may take the lease until the backoff is over.
     BackingOff {
@@ -94,7 +95,7 @@ pub async fn declare(db: impl PgExecutor<'_>, destinations: &[String]) -> Result
 }
 
 /// Takes the exclusive right to send to `destination` for the time `lease`, unless another relay has it, or the destination is
-/// in backoff after an error of its queue.
+/// in backoff after a relay's error. A worker backs off by itself instead, but is refused while another has a different queue.
 ///
 /// One statement decides, so only one of several relays gets the lease. A second statement reads the reason for a refusal,
 /// which may have changed in between.
@@ -106,25 +107,31 @@ pub async fn take(
     db: &mut PgConnection,
     destination: &str,
     lease: Duration,
-    holder: Holder,
+    holder: Holder<'_>,
 ) -> Result<Taken, Error> {
     let token = Uuid::new_v4();
+    let workers_queue = match holder {
+        Holder::Relay => None,
+        Holder::Worker(worker) => Some(worker.queue.as_str()),
+    };
     let failures = sqlx::query_scalar!(
         r#"
         -- lease::take
         update tailcar_outbox.lane
            set lease_token = $2,
                lease_until = now() + $3,
-               worker_token = case when $4 then $2::uuid end
+               worker_token = case when $4::text is not null then $2::uuid end
          where destination = $1
            and (lease_until is null or lease_until <= now())
-           and (retry_at is null or retry_at <= now())
+           and case when $4::text is null then retry_at is null or retry_at <= now() or worker_token is not null
+                    else not exists (select from tailcar_outbox.tailcar_senders(senders) where queue <> $4)
+               end
         returning failure_count
         "#,
         destination,
         token,
         interval(lease),
-        holder == Holder::Worker,
+        workers_queue,
     )
     .fetch_optional(&mut *db)
     .fault_point("lease::take")
@@ -134,6 +141,7 @@ pub async fn take(
             let failures = u32::try_from(failures).unwrap_or(0);
             Ok(Taken::Ours(Lease { destination: destination.to_owned(), token, failures }))
         }
+        None if workers_queue.is_some() => Ok(Taken::Held),
         None => why_refused(db, destination).await,
     }
 }
@@ -146,6 +154,7 @@ async fn why_refused(db: impl PgExecutor<'_>, destination: &str) -> Result<Taken
           from tailcar_outbox.lane
          where destination = $1
            and retry_at > now()
+           and worker_token is null
         "#,
         destination,
     )

@@ -21,8 +21,10 @@
 //! | `admission` | makes waiting jobs due when their concurrency and rate limits allow it |
 //! | `watch` | polls all destinations at once, and wakes the loops that have work |
 //! | `rescans` | has the statement of that poll, which also finds events that were committed late |
+//! | `floor` | lets the reads of a FIFO queue skip what was sent long ago |
 //! | `open_transactions` | tells `rescans` how far back to search |
 //! | `poll_schedule` | decides when to poll a destination again |
+//! | `worker` | runs the loops in a worker, whose address or credentials may differ from another's |
 //! | `on_demand` | with `Profile=on-demand`, ends the invocation once no work is left or expected |
 //! | `duty` | with that profile, chooses the one invocation that keeps running, and asks whether work is expected |
 
@@ -33,6 +35,7 @@ mod call;
 pub(crate) mod classify;
 mod drain;
 pub mod duty;
+pub mod floor;
 mod lane;
 pub mod lease;
 mod on_demand;
@@ -47,7 +50,9 @@ mod settings;
 mod trace;
 mod watch;
 mod work;
+mod worker;
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -57,6 +62,7 @@ use sqlx::PgPool;
 use self::burial::Unsendable;
 use self::classify::UNKNOWN_DESTINATION;
 use self::duty::{Duty, Step};
+use self::floor::Floor;
 use self::lane::Lane;
 use self::lease::Holder;
 pub use self::on_demand::OnDemand;
@@ -73,9 +79,6 @@ pub use crate::relay::settings::Settings;
 
 /// The most events of unknown destinations that one invocation makes DEAD.
 const UNROUTABLE_MAX: u32 = 1_000;
-/// How often a worker's loops start afresh. A loop that has met an error which is not transient waits until then.
-#[cfg(feature = "lambda")]
-const WORKER_TERM: Duration = Duration::from_secs(30);
 
 /// Sends the outbox's events to the queues of their destinations.
 #[derive(Debug)]
@@ -84,6 +87,7 @@ pub struct Relay<S> {
     sender: S,
     settings: Settings,
     rescans: Rescans,
+    floors: BTreeMap<String, tokio::sync::Mutex<Floor>>,
 }
 
 impl<S: Sender> Relay<S> {
@@ -93,7 +97,8 @@ impl<S: Sender> Relay<S> {
         for destination in settings.queues.keys() {
             rescans.add(destination);
         }
-        Self { db: BoundedPool::whole(&db), sender, settings, rescans }
+        let floors = settings.queues.keys().map(|name| (name.clone(), Floor::default().into())).collect();
+        Self { db: BoundedPool::whole(&db), sender, settings, rescans, floors }
     }
 
     pub fn sender(&self) -> &S {
@@ -151,33 +156,6 @@ impl<S: Sender> Relay<S> {
         self.settings.queues.keys().cloned().collect()
     }
 
-    /// Sends from a worker until `stop` completes, and then waits for the calls in flight. The lanes must have been declared.
-    ///
-    /// Each loop starts afresh after [`WORKER_TERM`], as it would in Lambda's next invocation, but does so by itself, so that a
-    /// loop which is stuck delays no other. A worker buries nothing as unroutable, since it knows only some of the queues.
-    #[cfg(feature = "lambda")]
-    pub(crate) async fn run_in_worker(&self, stop: impl Future<Output = ()>) {
-        let (life, destinations) = (&RunTime::until_ended(), self.destinations());
-        let (due, seen) = tokio::sync::watch::channel(Vec::new());
-        let send = async |queue| {
-            while let Some(term) = life.part(WORKER_TERM) {
-                self.lane(Holder::Worker, queue, &term).run(seen.clone()).await;
-                life.sleep(term.left()).await;
-            }
-        };
-        let watch = async move {
-            while let Some(term) = life.part(WORKER_TERM) {
-                Watch::new(self.db.db(), &self.rescans, &destinations, &term).run(&due).await;
-                life.sleep(term.left()).await;
-            }
-        };
-        let end = async {
-            stop.await;
-            life.end();
-        };
-        join3(join_all(self.settings.queues.iter().map(send)), watch, end).await;
-    }
-
     async fn run_for(&self, time: &RunTime) -> Result<RelayReport, crate::Error> {
         let (destinations, lingers) = (self.destinations(), !self.settings.linger.is_zero());
         crate::relay::lease::declare(self.db.db(), &destinations).await?;
@@ -200,8 +178,13 @@ impl<S: Sender> Relay<S> {
         Ok(RelayReport { destinations: destinations.into_iter().zip(reports).collect(), unknown_destination })
     }
 
-    fn lane<'a>(&'a self, holder: Holder, queue: (&'a String, &'a String), time: &'a RunTime) -> Lane<'a, S> {
-        let (Self { db, sender, settings, rescans }, (destination, queue_url)) = (self, queue);
+    fn lane<'a>(
+        &'a self,
+        holder: Holder<'a>,
+        queue: (&'a String, &'a String),
+        time: &'a RunTime,
+    ) -> Lane<'a, S> {
+        let (Self { db, sender, settings, rescans, floors }, (destination, queue_url)) = (self, queue);
         let (message_bytes_max, report) = (Mutex::default(), Mutex::default());
         Lane {
             db,
@@ -209,6 +192,7 @@ impl<S: Sender> Relay<S> {
             sender,
             settings,
             rescans,
+            floor: &floors[destination],
             destination,
             queue_url,
             time,

@@ -168,7 +168,7 @@ pub async fn read_due(
 }
 
 /// Reads the next events of a FIFO queue, for the ordering keys that sort after `key`. It takes at most 10 events of each key,
-/// so that one key's backlog does not hold up the other keys.
+/// so that one key's backlog does not hold up the other keys. `floor` comes from a [`Floor`](super::floor::Floor).
 ///
 /// No event overtakes an earlier NEW event of its key:
 ///
@@ -180,6 +180,7 @@ pub async fn read_due(
 pub async fn read_ordered(
     db: impl PgExecutor<'_>,
     destination: &str,
+    floor: Cursor,
     key: &str,
     bounds: Bounds,
 ) -> Result<DueEvents, Error> {
@@ -191,11 +192,12 @@ pub async fn read_ordered(
                attributes as "attributes: _", coalesce(ordering_key, event_id) as ordering_key, trace_header,
                attempt_count as "attempt_count!", next_attempt_at as "send_at!", sequence as "sequence!",
                octet_length(body) as "bytes!", (extract(epoch from now() - created_at) * 1000)::bigint as "age_ms!"
-          from tailcar_outbox.tailcar_ordered_events($1, $2, $3, $4) with ordinality
+          from tailcar_outbox.tailcar_ordered_events($1, $2, $3, $4, $5) with ordinality
          where not exists (select from tailcar_outbox.lane where lane.destination = $1 and paused_until > now())
          order by ordinality
         "#,
         destination,
+        floor.send_at,
         key,
         whole(bounds.events),
         whole(bounds.bytes),
@@ -205,7 +207,7 @@ pub async fn read_ordered(
     .await?;
     // An empty read that began after some key has not seen the keys before it, so another read has to start from the first.
     let more = !rows.is_empty() || !key.is_empty();
-    Ok(DueEvents { events: rows.into_iter().map(Event::from).collect(), cursor: Cursor::START, more })
+    Ok(DueEvents { events: rows.into_iter().map(Event::from).collect(), cursor: floor, more })
 }
 
 /// Marks the `sent` events as PUBLISHED, and returns how many of them need not be sent again.

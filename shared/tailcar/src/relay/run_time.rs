@@ -16,13 +16,11 @@ impl RunTime {
     }
 
     /// For a process without a deadline.
-    #[cfg(feature = "lambda")]
     pub fn until_ended() -> Self {
         Self::lasting(Duration::from_hours(100 * 365 * 24))
     }
 
     /// Returns a time that lasts for `duration` unless this one is ended first, or `None` if that has happened already.
-    #[cfg(feature = "lambda")]
     pub fn part(&self, duration: Duration) -> Option<Self> {
         let part = || Self { ends_at: Instant::now() + duration, is_ended: self.is_ended.clone() };
         (!self.left().is_zero()).then(part)

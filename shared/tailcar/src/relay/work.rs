@@ -13,7 +13,7 @@ use tracing::{info, warn};
 
 use super::drain::{self, ReadPosition};
 use super::lane::{Lane, Stop};
-use super::lease::{self, LaneWrite, Lease, Taken};
+use super::lease::{self, Holder, LaneWrite, Lease, Taken};
 use super::poll_schedule::PollSchedule;
 use super::report::{Ending, LaneReport};
 use super::sender::Sender;
@@ -91,6 +91,9 @@ impl<S: Sender> Lane<'_, S> {
             match drain::pass(self, &lease, &mut position).await {
                 Ok(Some(answered)) => {
                     schedule.found();
+                    if answered && let Holder::Worker(worker) = self.holder {
+                        worker.count_success();
+                    }
                     // The queue counts as recovered only once it has answered a call. If all events were found unsendable
                     // before any call, nothing has shown yet that the queue works.
                     if answered && lease.failures() > 0 {
@@ -116,10 +119,17 @@ impl<S: Sender> Lane<'_, S> {
     }
 
     async fn stop(&self, lease: Lease, stop: Stop) -> Result<Next, crate::Error> {
-        let failures = lease.failures().saturating_add(1);
         match stop {
             Stop::OutOfTime => self.give_back(lease, Ending::OutOfTime, Next::Never).await,
-            Stop::BackOff(error) => self.back_off(lease, error, self.delay(failures)).await,
+            Stop::BackOff(error) => {
+                let (failures, error) = match self.holder {
+                    Holder::Relay => (lease.failures().saturating_add(1), error),
+                    Holder::Worker(worker) => {
+                        (worker.count_failure(), format!("on {}: {error}", worker.name))
+                    }
+                };
+                self.back_off(lease, error, self.delay(failures)).await
+            }
             // SQS has refused one event for an unknown reason. Use the shortest backoff: the next try sends a different event,
             // and with a growing delay, several bad events at the front would hold up all others for long.
             Stop::Unclear(error) => self.back_off(lease, error, self.delay(1)).await,

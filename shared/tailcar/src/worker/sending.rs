@@ -60,6 +60,7 @@ mod sqs {
     use aws_config::SdkConfig;
 
     use super::{Options, Sending};
+    use crate::api::workers;
     use crate::database::pool::Pools;
     use crate::lambda::sqs::sender::SqsSender;
     use crate::relay::sender::{BatchEntry, SendError, SendReply, Sender};
@@ -85,7 +86,11 @@ mod sqs {
         let (relay, mut phase) = (Relay::new(db, clients, settings), status.subscribe());
         tracing::info!("the worker sends the events for {}", queues.join(", "));
         Ok(Box::pin(async move {
-            relay.run_in_worker(async { drop(phase.wait_for(Phase::is_ending).await) }).await;
+            let name = workers::name(&whoami::hostname().unwrap_or_default(), std::process::id().into());
+            let queue_at = |url: &str| relay.sender().0[url].queue_at(url);
+            relay
+                .run_in_worker(&name, queue_at, async { drop(phase.wait_for(Phase::is_ending).await) })
+                .await;
         }))
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use sqlx::{PgConnection, PgPool};
-use tailcar::relay::outbox::{Bounds, read_ordered};
+use tailcar::relay::outbox::{Bounds, Cursor, read_ordered};
 use tailcar::{Limit, NewEvent};
 
 use crate::groups::outbox::{Outbox, job};
@@ -72,6 +72,6 @@ async fn events_are_sent_and_numbered_in_the_order_of_the_commits_and_then_of_th
     overtake(&db, async |tx| publish(tx, ["3", "4"]).await, async |tx| publish(tx, ["1", "2"]).await).await;
 
     let bounds = Bounds { events: 10, bytes: 10_000, body_bytes: 1_000 };
-    let events = read_ordered(&db, "ledger.fifo", "", bounds).await.unwrap().events;
+    let events = read_ordered(&db, "ledger.fifo", Cursor::START, "", bounds).await.unwrap().events;
     assert_eq!(events.iter().map(|event| event.body.as_deref().unwrap()).collect::<String>(), "1234");
 }

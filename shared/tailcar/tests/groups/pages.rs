@@ -269,3 +269,29 @@ async fn wait_of_a_job_without_a_group_counts_as_lateness_and_that_of_a_group_do
     }
     assert!(get(&outbox, "/pipeline/groups").await.contains("jobs without a group"));
 }
+
+#[testkit::test(OwnSchema)]
+async fn first_job_of_a_group_is_as_late_as_the_transaction_that_has_locked_it(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2"]).await;
+    outbox.elapse(10).await;
+    let mut locker = outbox.db.begin().await.unwrap();
+    sqlx::query("select from outbox where job_id = $1 for update")
+        .bind(job("a1").id().as_str())
+        .execute(&mut *locker)
+        .await
+        .unwrap();
+    assert!(outbox.send().await.is_empty());
+    assert_eq!(oldest_minutes(&outbox).await, 0);
+
+    // The test's server allows no prepared transactions, so the open one passes for one.
+    let function = outbox.text("select pg_get_functiondef('tailcar_open_transactions'::regproc)").await;
+    outbox
+        .execute(
+            &function.replace("pid, null, xact_start", "null::int, 'o''clock', now() - interval '6 min'"),
+        )
+        .await;
+
+    assert_eq!(oldest_minutes(&outbox).await, 6);
+    assert_eq!(problems(&outbox).await, ["stalled"]);
+    assert!(get(&outbox, "/v1/pipeline").await.contains("`rollback prepared 'o''clock'`"));
+}

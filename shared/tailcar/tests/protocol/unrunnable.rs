@@ -126,4 +126,6 @@ async fn successes_of_a_type_that_has_moved_away_do_not_excuse_the_jobs_that_are
 
     assert_eq!(whole(&db, "select min(unrunnable_count)::bigint from outbox").await, 2);
     assert!(!Gauges::read(&db, Vec::new(), [].into()).await.unwrap().failing.is_empty());
+    let status = crate::worker::fixtures::get(&tailcar::api::direct(db.clone()), "/v1/pipeline").await;
+    assert!(status.contains(r#""severity":"error","kind":"no_handler""#), "{status}");
 }

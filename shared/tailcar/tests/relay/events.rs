@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use sqlx::PgPool;
+use tailcar::relay::floor::Floor;
 use tailcar::relay::outbox::{Bounds, Cursor, read_due, read_ordered};
 use tailcar::relay::sender::BatchEntry;
 use tailcar::relay::{LaneReport, Relay};
@@ -19,7 +20,7 @@ use crate::relay::fixtures::{BUDGET, execute, let_time_pass, number, settings, u
 pub const ORDERED: &str = "bookings.fifo";
 
 /// Publishes an event for each body; the first letter is its key.
-async fn tell(db: &PgPool, bodies: &[&str]) -> Vec<String> {
+pub async fn tell(db: &PgPool, bodies: &[&str]) -> Vec<String> {
     let mut ids = Vec::new();
     for body in bodies {
         let (destination, ordering_key) = (ORDERED.to_owned(), Some(body[..1].to_owned()));
@@ -114,7 +115,7 @@ async fn attributes_and_ordering_keys_count_towards_the_bytes_of_a_read(db: PgPo
     {
         execute(&db, change).await;
         assert_eq!(read_due(&db, "mail", Cursor::START, bounds).await.unwrap().events.len(), 1);
-        assert_eq!(read_ordered(&db, ORDERED, "", bounds).await.unwrap().events.len(), 1);
+        assert_eq!(read_ordered(&db, ORDERED, Cursor::START, "", bounds).await.unwrap().events.len(), 1);
     }
 }
 
@@ -173,4 +174,37 @@ async fn retention_removes_old_events_that_were_sent_or_dismissed_and_no_others(
     execute(&db, "update integration_event set created_at = now() - interval '1 year'").await;
     assert_eq!(clean().await, 0);
     assert_eq!(number(&db, "select count(*) from integration_event where body = 'd1'").await, 1);
+}
+
+#[testkit::test(OwnSchema)]
+async fn floor_passes_no_event_however_long_its_transaction_or_its_commit_takes(db: PgPool) {
+    let publish = "select tailcar_publish('bookings.fifo', 'a1', ordering_key => 'a')";
+    let age = "update integration_event set next_attempt_at = now() - interval '1 hour'";
+    let bounds = Bounds { events: 10, bytes: 1_000, body_bytes: 1_000 };
+    for is_commit_slow in [true, false] {
+        execute(&db, "delete from integration_event").await;
+        let (mut floor, mut writer) = (Floor::default(), db.begin().await.unwrap());
+        let raise = async |floor: &mut Floor| {
+            for _ in 0..3 {
+                floor.raise(&db, ORDERED).await.unwrap();
+            }
+        };
+        // Either the event was numbered an hour ago, or its transaction began then and publishes only now.
+        let numbering = if is_commit_slow { "set constraints all immediate" } else { "select" };
+        if !is_commit_slow {
+            raise(&mut floor).await;
+        }
+        for statement in [numbering, publish, age] {
+            sqlx::query(statement).execute(&mut *writer).await.unwrap();
+        }
+        raise(&mut floor).await;
+        writer.commit().await.unwrap();
+        raise(&mut floor).await;
+        tell(&db, &["a2"]).await;
+
+        let due = read_ordered(&db, ORDERED, floor.cursor, "", bounds).await.unwrap().events;
+
+        assert_eq!(due.iter().filter_map(|event| event.body.as_deref()).collect::<Vec<_>>(), ["a1", "a2"]);
+        assert!(floor.cursor > Cursor::START);
+    }
 }

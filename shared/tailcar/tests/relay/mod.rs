@@ -3,6 +3,7 @@
 //! Times are not asserted, except that an invocation ends in time.
 
 mod answers;
+mod cancelling;
 mod draining;
 mod duty;
 mod events;
@@ -16,3 +17,4 @@ mod rivals;
 mod sizes;
 mod sqs;
 mod trouble;
+mod workers;

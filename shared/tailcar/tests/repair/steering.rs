@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use sqlx::PgPool;
 use tailcar::relay::lease;
-use tailcar::relay::outbox::{Bounds, read_ordered};
+use tailcar::relay::outbox::{Bounds, Cursor, read_ordered};
 use tailcar::repair::operator::answer;
 use tailcar::{JobStatus, NewEvent, publish};
 use testkit::number::whole;
@@ -64,7 +64,8 @@ async fn pause_holds_a_fifo_queue_too_and_each_request_is_recorded(db: PgPool) {
             .take()
     };
     let bounds = Bounds { events: 10, bytes: 1_000, body_bytes: 1_000 };
-    let sendable = async || read_ordered(&db, destination, "", bounds).await.unwrap().events.len();
+    let sendable =
+        async || read_ordered(&db, destination, Cursor::START, "", bounds).await.unwrap().events.len();
     let event = NewEvent { destination: destination.into(), body: "hello".into(), ..NewEvent::default() };
     publish(&mut db.acquire().await.unwrap(), &event).await.unwrap();
     assert_eq!(change("pause").await, json!({ "missing": [destination] }));

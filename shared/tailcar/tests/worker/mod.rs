@@ -2,7 +2,7 @@
 
 mod beside_stack;
 mod failure_jobs;
-mod fixtures;
+pub mod fixtures;
 mod hook;
 mod large_payloads;
 mod log;

@@ -17,7 +17,7 @@ with on_tables (component, privileges, tables, columns) as (values
     ('inbox', '{update}', '{artifact}', '{state}'),
     ('relay', '{select}', '{integration_event, tailcar_messages}', null),
     ('relay', '{select, insert}', '{lane}', null),
-    ('relay', '{update}', '{lane}', '{lease_token, lease_until, failure_count, retry_at, last_error, watched_until, worker_token}'),
+    ('relay', '{update}', '{lane}', '{lease_token, lease_until, failure_count, retry_at, last_error, watched_until, worker_token, senders}'),
     ('consumer', '{select}', '{job, outbox, job_success, job_death, tailcar_job_detail, job_failure}', null),
     ('consumer', '{update}', '{outbox}', '{lease_until}'),
     ('consumer', '{update}', '{job_death}', '{last_error}'),

@@ -45,6 +45,15 @@ impl SqsSender {
         Ok(Self::with(super::config_for(config, url)?, send_timeout))
     }
 
+    /// Returns the region, the account and the name of the queue at `url`. They decide where a call goes, unlike the URL's host.
+    #[cfg(feature = "worker")]
+    pub(crate) fn queue_at(&self, url: &str) -> String {
+        let region = self.0.config().region().map(ToString::to_string).unwrap_or_default();
+        let mut path = url.trim_end_matches('/').rsplit('/');
+        let (name, account) = (path.next().unwrap_or_default(), path.next().unwrap_or_default());
+        format!("{region}/{account}/{name}")
+    }
+
     fn with(config: aws_sdk_sqs::config::Builder, send_timeout: Duration) -> Self {
         let timeouts =
             TimeoutConfig::builder().connect_timeout(CONNECT_TIMEOUT).operation_timeout(send_timeout).build();

@@ -1,4 +1,5 @@
-//! Lets an operator cancel jobs, with the same SQL function that a user's service calls to cancel one.
+//! Lets an operator cancel jobs, with the same SQL function that a user's service calls to cancel one. An operator can also
+//! cancel integration events that are not sent yet.
 
 use sqlx::{PgConnection, PgPool};
 
@@ -45,7 +46,11 @@ async fn each(
                union all
                select was, was not in ('succeeded', 'cancelled') and dead_reason is distinct from 'STALE'
                  from tailcar_outbox.tailcar_job_detail, tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) as was
-                where $2 and job_id = id and job_type <> 'tailcar-event'
+                where $2 and job_id = id
+               union all
+               select case status when 'NEW' then 'queued' else 'succeeded' end, status = 'NEW'
+                 from tailcar_outbox.integration_event
+                where $2 and event_id = id and job_id is null
                ) as answer on true
         "#,
         job_ids,

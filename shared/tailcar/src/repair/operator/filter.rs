@@ -144,4 +144,31 @@ impl Filter {
         .await?;
         Ok(found)
     }
+
+    /// Returns the ids of the unsent integration events that match, oldest first. They count as queued, but only for a filter that
+    /// names their queue, so that one which is meant for jobs drops no events.
+    pub(super) async fn unsent_events(
+        &self,
+        db: &mut PgConnection,
+        limit: i64,
+    ) -> Result<Vec<String>, Error> {
+        if self.state != Some(JobState::Queued) || self.job_type.is_some() || self.group.is_some() {
+            return Ok(Vec::new());
+        }
+        let found = sqlx::query_scalar!(
+            r#"
+            -- filter::unsent_events
+            select event_id
+              from tailcar_outbox.integration_event
+             where destination = $1 and status = 'NEW' and job_id is null
+               and ($2::bigint is null or created_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $2))
+             order by next_attempt_at, sequence
+             limit $3
+            "#,
+            self.destination,
+            self.as_of,
+            limit,
+        );
+        Ok(found.fetch_all(db).fault_point("filter::unsent_events").await?)
+    }
 }

@@ -66,7 +66,7 @@ async fn wake(
             returning job_id
         ), of_events as (
             update tailcar_outbox.integration_event
-               set (send_round, attempt_count, next_attempt_at) = (send_round + 1, 0, now())
+               set (send_round, attempt_count, next_attempt_at) = (send_round + 1, 0, clock_timestamp())
              where event_id = any(array(table due)) and published_at is null and dead_reason is null
         )
         -- A job that was claimed while this statement waited for its row is running.

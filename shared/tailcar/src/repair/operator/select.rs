@@ -57,7 +57,12 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
             (filter.dead_jobs(&mut *tx, None, &skipped, *limit).await?, None)
         }
         Selection::Filter { filter, limit } => {
-            (filter.waiting_jobs(tx, action == Action::RunNow, *limit).await?, None)
+            let mut ids = filter.waiting_jobs(tx, action == Action::RunNow, *limit).await?;
+            if action == Action::Cancel {
+                let room = *limit - i64::try_from(ids.len()).unwrap_or(*limit);
+                ids.extend(filter.unsent_events(tx, room).await?);
+            }
+            (ids, None)
         }
     };
     let over_limit = match (action, &order.selection) {
@@ -122,7 +127,9 @@ async fn lock(
            and (not $2 or (dead_reason <> 'STALE' and dismissed_at is null))
            and ($3::timestamptz is null
                 or (finished_at <= $3 and (dismissed_at is null or dismissed_at = ($4::jsonb ->> job_id)::timestamptz)))
-         order by job_id
+         union all
+        select event_id from tailcar_outbox.integration_event where event_id = any($1) and job_id is null
+         order by 1
         "#,
         job_ids,
         must_await_operator,

@@ -9,6 +9,7 @@ use serde_json::json;
 use sqlx::pool::PoolConnection;
 use sqlx::{PgConnection, PgPool, Postgres};
 use tailcar::relay::burial::{self, Unsendable};
+use tailcar::relay::floor::Floor;
 use tailcar::relay::outbox::{self, Bounds, Cursor, Event, Postponed};
 use tailcar::repair::operator::order::{Order, Selection};
 use tailcar::repair::operator::redrive::redrive;
@@ -172,7 +173,7 @@ async fn publish(db: &mut PgConnection, count: i32) {
 async fn costly_statements(db: &mut PgConnection, count: u16) -> Vec<String> {
     let bounds = Bounds { events: count.into(), ..BOUNDS };
     let read = async |db: &mut PgConnection| {
-        outbox::read_ordered(db, "a.fifo", "", bounds)
+        outbox::read_ordered(db, "a.fifo", Cursor::START, "", bounds)
             .await
             .unwrap()
             .events
@@ -245,7 +246,7 @@ async fn mark_of_redriven_events_reads_no_backlog_of_jobs(db: PgPool) {
     execute(&db, "alter table outbox set (autovacuum_enabled = false)").await;
     let mut relay = connection(&db).await;
     let read = async |db: &mut PgConnection| {
-        let events = outbox::read_ordered(db, "a.fifo", "", BOUNDS).await.unwrap().events;
+        let events = outbox::read_ordered(db, "a.fifo", Cursor::START, "", BOUNDS).await.unwrap().events;
         events.into_iter().map(|event| event.key)
     };
     publish(&mut relay, 100).await;
@@ -264,4 +265,42 @@ async fn mark_of_redriven_events_reads_no_backlog_of_jobs(db: PgPool) {
 
     assert_eq!(number::whole(&db, "select count(*) from jobs where status = 'SUCCEEDED'").await, 100);
     assert!(buffers <= 30 * 100, "{buffers} buffers of jobs to mark 100 events");
+}
+
+#[testkit::test(OwnSchema)]
+async fn beside_an_old_snapshot_a_fifo_read_costs_no_more_after_50_000_events_than_after_5_000(db: PgPool) {
+    let _backup =
+        db.begin_with("begin isolation level repeatable read; select from pg_class limit 1").await.unwrap();
+    // Half of the events share one key. Without the trigger they keep their early time.
+    let send = "insert into integration_event (event_id, destination, body, ordering_key, next_attempt_at)
+                select gen_random_uuid(), 'a.fifo', 'sent', case n % 2 when 0 then 'hot' else md5((n / 6)::text) end, now() - interval '1 min'
+                  from generate_series(1, $1) as n";
+    execute(&db, "alter table integration_event disable trigger event_numbered").await;
+    let (mut relay, mut costs) = (connection(&db).await, Vec::new());
+    for events in [5_000, 45_000] {
+        sqlx::query(send).bind(events).execute(&db).await.unwrap();
+        execute(
+            &db,
+            "update integration_event set status = 'PUBLISHED', published_at = now() where status = 'NEW'",
+        )
+        .await;
+        execute(&db, "analyze integration_event").await;
+        let mut floor = Floor::default();
+        for _ in 0..2 {
+            floor.raise(&db, "a.fifo").await.unwrap();
+        }
+        execute(&db, "select tailcar_publish('a.fifo', key, ordering_key => key) from unnest('{hot, new}'::text[]) as key").await;
+
+        let read = async |db: &mut PgConnection| {
+            outbox::read_ordered(db, "a.fifo", floor.cursor, "", BOUNDS).await.unwrap()
+        };
+        let (due, buffers) = buffers_in(&mut relay, &["integration_event"], read).await.unwrap();
+
+        assert_eq!(
+            due.events.iter().filter_map(|event| event.body.as_deref()).collect::<Vec<_>>(),
+            ["hot", "new"]
+        );
+        costs.push(buffers);
+    }
+    assert!(costs.iter().all(|buffers| *buffers <= 40), "{costs:?}");
 }

@@ -13,7 +13,7 @@ const ADVICE: [(&str, &str); 6] = [
          is not dead has no job to copy.",
     ),
     ("not_finished", "Only a finished job can be deleted. Cancel it first."),
-    ("not_sent", "An integration event can be deleted once it is sent or dead."),
+    ("not_sent", "To delete an unsent integration event, cancel it first."),
     (
         "changed",
         "A job that was redriven or enqueued again after the preview, or whose type has moved, needs a new preview.",
