@@ -10,7 +10,7 @@ use sqlx::PgPool;
 
 use self::world::World;
 
-const CASES: u64 = 16;
+const CASES: u64 = 18;
 const STEPS: usize = 250;
 /// Each frees at least one job of each group, unless a rate or an old lease is in the way.
 const CALM_ROUNDS: usize = 400;
