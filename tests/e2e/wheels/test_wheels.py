@@ -106,7 +106,10 @@ class TestMore(Steps):
 
         for key in "abcde":
             project.rows(f"select tailcar_outbox.tailcar_enqueue_in_group('acme', 'booking', key => '{key}')")
+        project.rows("select tailcar_outbox.tailcar_set_schedule('tick', 'globex', '* * * * *', group_name => 'globex')")
+        project.rows("update tailcar_outbox.tailcar_stored_schedule set enqueued_until = now() - interval '2 min'")
         self.invoke("reconciler")
+        self.relay_until("select from tailcar_outbox.jobs where group_name = 'globex' and status = 'SUCCEEDED' offset 1")
         self.relay_until("select from tailcar_outbox.jobs where job_key = 'c' and status = 'SUCCEEDED'")
         self.invoke("reconciler")
         self.invoke("relay")
