@@ -3,8 +3,12 @@
 from e2e.compat.ledger import LedgerStack
 from e2e.support.ticks import TICK_GAPS
 
-DONE = "select from jobs where starts_with(job_key, 'cron:') and status = 'SUCCEEDED' having count(distinct job_key like '%:acme') = 2"
-STORE = """set role service; select tailcar_outbox.tailcar_set_schedule('tick', 'acme', '* * * * *', 'Asia/Tokyo', '{"minute": "any"}')"""
+DONE = """
+select from jobs where starts_with(job_key, 'cron:') and status = 'SUCCEEDED'
+having count(distinct job_key like '%:acme') = 2"""
+STORE = """
+set role service;
+select tailcar_outbox.tailcar_set_schedule('tick', 'acme', '* * * * *', 'Asia/Tokyo', '{"minute": "any"}')"""
 
 
 def test_stack_in_rust_runs_one_job_for_each_tick(servers):
