@@ -28,7 +28,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 43] = [
+const NOT_PASSED: [(&str, &str); 47] = [
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
     ("gauges::", "the monitor only reads"),
@@ -55,7 +55,9 @@ const NOT_PASSED: [(&str, &str); 43] = [
         "explanation::gather::former_names.",
         "only reads, in a transaction that is struck just before and after it",
     ),
-    ("explain::split::", "only reads, in a transaction that is struck just before and after it"),
+    ("explain::closes::last_before.", "only reads, and only after a halt in trading"),
+    ("janitor::stored_retention.", "only reads, before a worker's janitor begins"),
+    ("limits::write.", "one statement of the migrator, repeated by its next call"),
     ("local::missed_news::", "only reads, and only in a watch list"),
     ("local::unsent_events.", "only reads, and only in a local run"),
     ("select::previewed.", "only reads, and what it reads never changes"),
@@ -64,6 +66,8 @@ const NOT_PASSED: [(&str, &str); 43] = [
     ("unrepeatable::jobs.", "only reads"),
     ("permission::is_owner.", "only reads"),
     ("unclaimed::sort.", "only reads, while nothing is claimed"),
+    ("claim::refuse.", "one statement that leaves its job unclaimed, and only without a handler"),
+    ("floor::", "only reads, and only while an old snapshot makes rescans slow"),
     ("claim::standing.", "only reads, between a claim and the start of a handler"),
     ("start_failure::record.", "the last statement of a process that could not start"),
     ("receive::record_", "one statement that touches no job, repeated after the next poll or failure"),

@@ -27,8 +27,8 @@ const OWN_POINTS: [&str; 8] = [
     "sqs::delete_message_batch",
 ];
 const OBSTRUCTED_POINTS: [&str; 1] = ["recorder::"];
-const SENDING_POINTS: [&str; 4] =
-    ["lease::", "outbox::", "sqs::get_queue_attributes", "sqs::send_message_batch"];
+const SENDING_POINTS: [&str; 5] =
+    ["worker::announce", "lease::", "outbox::", "sqs::get_queue_attributes", "sqs::send_message_batch"];
 const PATIENCE: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -26,7 +26,7 @@ begin
        and not exists (select from pg_dist_partition where logicalrelid = to_regclass('tailcar_outbox.tailcar_fence')) then
         raise exception 'this Citus node lacks the fence''s table; migrate the coordinator first, then this node';
     end if;
-    -- Citus copies the functions that an older migrator creates, and those of a table that it then refuses to distribute.
+    -- Citus has copied the functions that an older migrator created.
     if exists (select from pg_proc
                 where proname in ('tailcar_insert_jobs', 'tailcar_keep_failure', 'tailcar_finish_event')
                   and not exists (select from pg_class where relnamespace = pronamespace and relname = 'job')) then

@@ -125,7 +125,23 @@ async fn citus_cannot_take_over_the_jobs_and_other_tables_are_refused_until_they
 
 #[tokio::test]
 #[ignore = "needs Citus"]
-async fn worker_with_what_a_refused_distribution_left_names_a_remedy_that_works() {
+async fn refused_distribution_leaves_a_worker_free_for_its_own_outbox() {
+    let cluster = Cluster::start().await;
+    let (coordinator, worker) = (&cluster.owner[COORDINATOR], &cluster.owner[1]);
+    migrate(coordinator).await.unwrap();
+    for table in ["job", "outbox"] {
+        refusal(coordinator, &format!("select create_reference_table('tailcar_outbox.{table}')")).await;
+    }
+
+    migrate(worker).await.unwrap();
+
+    require(worker).await.unwrap();
+    enqueue(worker).await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "needs Citus"]
+async fn worker_with_the_functions_that_an_old_migrator_left_names_a_remedy_that_works() {
     let remedy = r"
         do $$ declare copied regprocedure; begin
             set local citus.enable_ddl_propagation = off;
@@ -133,17 +149,15 @@ async fn worker_with_what_a_refused_distribution_left_names_a_remedy_that_works(
                 execute format('drop function %s', copied);
             end loop;
         end $$";
-    for table in ["job", "outbox"] {
-        let cluster = Cluster::start().await;
-        let (coordinator, worker) = (&cluster.owner[COORDINATOR], &cluster.owner[1]);
-        migrate(coordinator).await.unwrap();
-        refusal(coordinator, &format!("select create_reference_table('tailcar_outbox.{table}')")).await;
+    let cluster = Cluster::start().await;
+    let (coordinator, worker) = (&cluster.owner[COORDINATOR], &cluster.owner[1]);
+    migrate(coordinator).await.unwrap();
+    execute(coordinator, "create function tailcar_outbox.tailcar_finish_event() returns int return 1").await;
 
-        let refused = format!("{:?}", migrate(worker).await.unwrap_err());
+    let refused = format!("{:?}", migrate(worker).await.unwrap_err());
 
-        assert!(refused.contains("drop each function"), "{table}: {refused}");
-        execute(worker, remedy).await;
-        migrate(worker).await.unwrap();
-        require(worker).await.unwrap();
-    }
+    assert!(refused.contains("drop each function"), "{refused}");
+    execute(worker, remedy).await;
+    migrate(worker).await.unwrap();
+    require(worker).await.unwrap();
 }

@@ -220,6 +220,7 @@ async fn no_function_that_everybody_may_execute_runs_as_its_owner(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn writer_cancels_by_half_an_id_and_by_nothing_shorter(db: PgPool) {
     let id = testkit::jobs::queued_job(&db).await;
+    tailcar::migrate(&db).await.unwrap();
     let role = [("role", format!("{}writer", prefix(&db).await.unwrap()))];
     let writer = PgPoolOptions::new().connect_lazy_with((*db.connect_options()).clone().options(role));
 
