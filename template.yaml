@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 1c45dde0e3f6c7a0
+      SchemaHash: 5fce4377e7fdb5fe
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here
