@@ -130,6 +130,7 @@ class Tasks(TestCase):
             (ValueError, plain.using(queue_name="spare"), ["a"], "0 9 * * *"),
             (ValueError, plain.using(run_after=timezone.now()), ["a"], "0 9 * * *"),
             (tailcar.PayloadError, plain, [{1: 2}], "0 9 * * *"),
+            (tailcar.PayloadError, plain, [], "0 9 * * *"),
             (TypeError, plain, "a", "0 9 * * *"),
             (TypeError, plain.func, ["a"], "0 9 * * *"),
         ]:

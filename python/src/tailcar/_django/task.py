@@ -40,16 +40,11 @@ class Arguments:
 
 @dataclass(frozen=True)
 class _TaskHandler(Handler):
-    signature: inspect.Signature | None = None
-    takes_context: bool = False
+    check_arguments: Callable[[Arguments], None] | None = None
 
     def check_payload(self, job: Job[Any]) -> None:
-        if self.signature is None:
-            return
-        try:
-            self.signature.bind(*[None] * self.takes_context, *job.payload.args, **job.payload.kwargs)
-        except TypeError as error:
-            raise PayloadError(f"invalid arguments for task {self.job_type.name}: {error}") from None
+        if self.check_arguments:
+            self.check_arguments(job.payload)
 
     def report_death(self, record: logging.LogRecord) -> None:
         mail_admins(record)
@@ -79,15 +74,21 @@ def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bo
     # Give the wrapper the module of the task's function. When a job fails, Tailcar cancels the asyncio tasks that the handler's
     # package has created, and it finds that package by this attribute.
     function.__module__ = task.func.__module__
-    return _TaskHandler(
-        job_type,
-        function,
-        atomic,
-        stated_timeout=timeout,
-        is_movable=True,
-        signature=_true_signature(task.func),
-        takes_context=task.takes_context,
-    )
+    return _TaskHandler(job_type, function, atomic, stated_timeout=timeout, is_movable=True, check_arguments=checker_of(task))
+
+
+def checker_of(task: Task[..., Any]) -> Callable[[Arguments], None]:
+    """Returns a function that raises unless `task` can be called with the given arguments."""
+    signature = _true_signature(task.func)
+
+    def check(arguments: Arguments) -> None:
+        try:
+            if signature is not None:
+                signature.bind(*[None] * task.takes_context, *arguments.args, **arguments.kwargs)
+        except TypeError as error:
+            raise PayloadError(f"invalid arguments for task {task.module_path}: {error}") from None
+
+    return check
 
 
 def _true_signature(function: Callable[..., object]) -> inspect.Signature | None:

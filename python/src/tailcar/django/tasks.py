@@ -24,7 +24,7 @@ from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules, import_string
 
 from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, frameworks_of
-from .._django.task import ID_LENGTH, Arguments, handler_of
+from .._django.task import ID_LENGTH, Arguments, checker_of, handler_of
 from .._enqueuing.call import Call
 from .._enqueuing.job_type import Cancellation, JobType
 from .._enqueuing.schedule import Schedule, Scheduling, Unscheduling
@@ -166,6 +166,8 @@ def schedule(
     if task.run_after or task.queue_name != _declared[task.backend][task.func].queue_name:
         raise ValueError("a schedule cannot keep `run_after` or another queue: pass the task without `using`")
     arguments = _arguments(frameworks_of(task)[0].new_result(task, args, kwargs or {}))
+    # Otherwise each tick would add a job that cannot run.
+    checker_of(task)(arguments)
     return job_type.schedule(database, arguments, key=key, cron=cron, zone=zone, group=group)
 
 

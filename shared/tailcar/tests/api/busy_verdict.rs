@@ -16,7 +16,8 @@ const FINISH: &str =
 const GATE: &str = "
     alter function tailcar_outbox.tailcar_survey rename to ungated_survey;
     create function tailcar_outbox.tailcar_survey(queue text, most bigint)
-    returns table (job_type text, phase text, ending text, jobs bigint, old_jobs bigint, due_since timestamptz, oldest_id text)
+    returns table (job_type text, phase text, ending text, jobs bigint, old_jobs bigint, due_since timestamptz, oldest_id text,
+                   affects_others boolean)
     language sql stable
     as 'select pg_advisory_xact_lock_shared(1); select * from tailcar_outbox.ungated_survey(queue, most)'";
 

@@ -101,6 +101,7 @@ async fn slow_redrives_keep_the_order_and_the_rate(db: PgPool) {
 async fn slow_redrive_is_refused_until_its_destination_is_resumed(db: PgPool) {
     queued_job(&db).await;
     testkit::jobs::die_where(&db, "REFUSED", "true").await;
+    execute(&db, "insert into lane (destination) values ('news')").await;
     let slowly =
         json!({ "action": "redrive", "filter": {}, "rate_per_second": 1, "who": "ada", "why": "test" });
     act(&db, "pause", json!({ "destination": NEWS, "seconds": 3_600 })).await;
