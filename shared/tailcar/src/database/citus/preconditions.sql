@@ -33,4 +33,9 @@ begin
         raise exception 'Citus has copied functions of another outbox to this node; set citus.enable_ddl_propagation to off '
                         'here, drop each function whose name begins with tailcar_ except tailcar_force_two_phase, and migrate';
     end if;
+    -- Citus copies the sequence of the table `outbox` before it refuses to distribute that.
+    if to_regclass('tailcar_outbox.tailcar_order_seq') is not null and to_regclass('tailcar_outbox.outbox') is null then
+        raise exception 'Citus has copied a sequence of another outbox to this node; set citus.enable_ddl_propagation to off '
+                        'here, drop sequence tailcar_outbox.tailcar_order_seq, and migrate';
+    end if;
 end;

@@ -125,7 +125,7 @@ async fn citus_cannot_take_over_the_jobs_and_other_tables_are_refused_until_they
 
 #[tokio::test]
 #[ignore = "needs Citus"]
-async fn refused_distribution_leaves_a_worker_free_for_its_own_outbox() {
+async fn worker_with_what_a_refused_distribution_left_names_a_remedy_that_works() {
     let cluster = Cluster::start().await;
     let (coordinator, worker) = (&cluster.owner[COORDINATOR], &cluster.owner[1]);
     migrate(coordinator).await.unwrap();
@@ -133,8 +133,12 @@ async fn refused_distribution_leaves_a_worker_free_for_its_own_outbox() {
         refusal(coordinator, &format!("select create_reference_table('tailcar_outbox.{table}')")).await;
     }
 
-    migrate(worker).await.unwrap();
+    let refused = format!("{:?}", migrate(worker).await.unwrap_err());
 
+    let remedy = "drop sequence tailcar_outbox.tailcar_order_seq";
+    assert!(refused.contains(remedy), "{refused}");
+    execute(worker, &format!("begin; set local citus.enable_ddl_propagation = off; {remedy}; commit")).await;
+    migrate(worker).await.unwrap();
     require(worker).await.unwrap();
     enqueue(worker).await.unwrap();
 }
