@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 5fce4377e7fdb5fe
+      SchemaHash: 8934398527673ddc
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -26,6 +26,16 @@ create constraint trigger job_leaves_line after update of dead_reason, dismissed
     for each row when (old.turn_group is not null)
     execute function tailcar_line_up();
 
+-- A parent's counts follow the deaths of its parts, which operators change too.
+
+create trigger part_dies after insert on job_death
+    for each row when (new.parent_id is not null)
+    execute function tailcar_note_death();
+
+create trigger part_death_changes after update of dead_reason, dismissed_at, parent_id or delete on job_death
+    for each row when (old.parent_id is not null)
+    execute function tailcar_note_death();
+
 -- A change of a stored schedule counts from its commit.
 
 create constraint trigger schedule_set after insert or update of version on tailcar_stored_schedule

@@ -1,7 +1,7 @@
 -- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
--- Each row is what a writer has asked for. It is written once, and never changes. The job's state is in exactly one of
--- the tables outbox, job_success and job_death, and a message only tells a consumer to look there. Whoever cancels,
+-- Each row is what a writer has asked for. It is written once. The job's state is in exactly one of the tables
+-- outbox, job_waiting, job_success and job_death, and a message only tells a consumer to look there. Whoever cancels,
 -- reschedules, redrives or deletes a job locks this row first.
 CREATE TABLE job (
     -- If the job was enqueued with a key, or with an identity (a key made of several named fields), its id is the
@@ -46,7 +46,13 @@ CREATE TABLE job (
     -- The names of the fields that a Python model had not set. They are no part of the request, so a repeat of the key
     -- may have others.
     unset_fields jsonb,
+    -- The job of which this one is a part, and how much it counts in that job's progress. Both are null for other jobs,
+    -- and become null if a copy replaces the part or the parent is deleted.
+    parent_id text COLLATE "C",
+    part_size bigint,
     CONSTRAINT job_pkey PRIMARY KEY (job_id)
 ) WITH (autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_scale_factor=0.1);
 
 CREATE INDEX job_by_key ON job USING btree (job_key) WHERE job_key IS NOT NULL;
+
+CREATE INDEX job_by_parent ON job USING btree (parent_id, job_id) WHERE parent_id IS NOT NULL;

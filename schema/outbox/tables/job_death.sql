@@ -29,11 +29,16 @@ CREATE TABLE job_death (
     turn_group text COLLATE "C",
     send_round integer NOT NULL,
     sent_at timestamp with time zone,
+    parent_id text COLLATE "C",
+    -- Whether the job was cancelled because its parent was, so that restoring the parent restores it.
+    is_cancelled_with_parent boolean NOT NULL DEFAULT false,
     CONSTRAINT job_death_pkey PRIMARY KEY (job_id)
 ) WITH (autovacuum_vacuum_threshold=1000, autovacuum_vacuum_scale_factor=0.1, autovacuum_vacuum_cost_delay=0);
 
 CREATE INDEX job_death_awaits_operator ON job_death USING btree (destination, finished_at, job_id)
     WHERE dead_reason <> 'STALE'::text AND dismissed_at IS NULL;
+
+CREATE INDEX job_death_by_parent ON job_death USING btree (parent_id, finished_at) WHERE parent_id IS NOT NULL;
 
 CREATE INDEX job_death_settled ON job_death USING btree (COALESCE(dismissed_at, finished_at)) WHERE dead_reason = 'STALE'::text
     OR dismissed_at IS NOT NULL;

@@ -24,6 +24,10 @@ CREATE TABLE job_success (
     destination text COLLATE "C" NOT NULL,
     job_type text COLLATE "C" NOT NULL,
     last_error text,
+    parent_id text COLLATE "C",
+    part_size bigint,
+    -- What the handler has returned, if its type declares a result.
+    result jsonb,
     CONSTRAINT job_success_pkey PRIMARY KEY (created_at, job_id)
 ) WITH (autovacuum_vacuum_threshold=1000, autovacuum_vacuum_scale_factor=0.1, autovacuum_vacuum_cost_delay=0);
 

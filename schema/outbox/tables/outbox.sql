@@ -97,6 +97,13 @@ CREATE TABLE outbox (
     claimed_by uuid,
     -- When the current claim runs out, by the database's clock. Until then no other consumer can take the job over.
     lease_until timestamp with time zone,
+    -- These two repeat facts of job, so that a completion can leave the parent its note.
+    parent_id text COLLATE "C",
+    part_size bigint,
+    -- Whether the job has a row in job_parent.
+    is_parent boolean NOT NULL DEFAULT false,
+    -- How many steps the job has committed. job_step has the last one.
+    step integer NOT NULL DEFAULT 0,
     CONSTRAINT outbox_pkey PRIMARY KEY (job_id)
 ) WITH (fillfactor=45, vacuum_truncate=false, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=1000,
     autovacuum_vacuum_cost_delay=0);

@@ -32,5 +32,9 @@ CREATE TYPE tailcar_answer AS (
     dataset text COLLATE "C",
     window_start timestamp with time zone,
     window_generation integer,
-    death jsonb
+    death jsonb,
+    parent_id text COLLATE "C",
+    step integer,
+    checkpoint jsonb,
+    parts jsonb
 );

@@ -5,6 +5,8 @@ with state as (
     select job_id, destination, job_type from job_success
      union all
     select job_id, destination, job_type from job_death
+     union all
+    select job_id, destination, job_type from job_waiting
 )
 select job_id || ' is in ' || count(state.job_id) || ' state tables'
   from job left join state using (job_id)
@@ -23,6 +25,18 @@ select job_id || ' differs from its row in job_artifact'
   from job full join job_artifact as kept using (job_id)
  where job.artifact_key is distinct from kept.artifact_key
  union all
+-- A deleted part stays in the counts, so only the unfinished and the holding ones can be compared.
+select job_id || ' has wrong counts of its parts'
+  from job_parent as parent
+ cross join lateral (select parts - succeeded - dead - cancelled, holding from tailcar_part_counts(job_id)) as counted (unfinished, holding)
+ cross join lateral (select count(*) filter (where finished_at is null),
+                            count(*) filter (where dead_reason <> 'STALE' and dismissed_at is null)
+                       from tailcar_job_detail
+                      where parent_id = parent.job_id) as found (unfinished, holding)
+ where counted.unfinished <> found.unfinished or released_at is null and counted.holding <> found.holding
+ union all
+select job_id || ' is in the outbox before its release' from outbox join job_parent using (job_id) where released_at is null
+ union all
 select job_id || ' breaks the rule: ' || rule
   from outbox
   join job using (job_id)
@@ -36,6 +50,9 @@ select job_id || ' breaks the rule: ' || rule
        ('a parked job has a turn and no message', not is_parked or turn_group is not null and send_at is null and sent_at is null),
        ('a running job is not parked', not (is_parked and status = 'CLAIMED')),
        ('its message is either sent or due', is_parked or job.job_type = 'tailcar-event' or (send_at is null) <> (sent_at is null)),
+       ('it is at its last step', step = coalesce((select step from job_step where job_id = job.job_id), 0)),
+       ('it knows whether it has parts', is_parent = exists (select from job_parent where job_id = job.job_id)),
+       ('it names its parent', (outbox.parent_id, outbox.part_size) is not distinct from (job.parent_id, job.part_size)),
        ('it repeats what its job says',
         (outbox.created_at, outbox.ordering_key, outbox.trace_header, outbox.payload_bytes, is_failure_job, has_window)
         is not distinct from (job.created_at, job.ordering_key, job.trace_header, job.payload_bytes, death is not null, dataset is not null))

@@ -1,6 +1,6 @@
 -- Cancels a job in the caller's transaction. A dead job can be cancelled too, and a running job loses its claim. The
 -- outcome is CANCELLED, FINISHED if there was nothing to cancel, or UNKNOWN if there is no such job. `was` is the state
--- that the job was in. The first 32 digits of an id are enough, since the id of a Django task's result has no more.
+-- that the job was in. A parent that is waiting is cancelled with its parts.
 CREATE OR REPLACE FUNCTION tailcar_cancel_job(job_id text, OUT outcome text, OUT was text)
  RETURNS record
  LANGUAGE plpgsql
@@ -8,13 +8,8 @@ CREATE OR REPLACE FUNCTION tailcar_cancel_job(job_id text, OUT outcome text, OUT
  SET enable_seqscan TO 'off'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
-declare
-    id text collate "C" := job_id;
 begin
-    if length(id) = 32 then
-        select coalesce(min(job.job_id), id) into id from job where job.job_id between id and id || 'g';
-    end if;
-    select * into outcome, was from tailcar_cancel(id, by_service => true);
+    select * into outcome, was from tailcar_cancel(tailcar_full_id(job_id), by_service => true);
 end
 $function$;
 

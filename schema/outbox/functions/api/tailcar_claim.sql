@@ -6,6 +6,7 @@ CREATE OR REPLACE FUNCTION tailcar_claim(
     message text,
     lease interval,
     job_types text[] DEFAULT NULL::text[],
+    checkpoint_types text[] DEFAULT '{}'::text[],
     OUT action text,
     OUT job_id text,
     OUT token uuid,
@@ -26,6 +27,7 @@ AS $function$
 declare
     asked    constant record := tailcar_read_message(message);
     answered tailcar_answer;
+    has_handler boolean;
 begin
     if lease not between interval '1 microsecond' and interval '1 day' then
         raise invalid_parameter_value using message = 'lease is not above zero and at most a day';
@@ -49,10 +51,15 @@ begin
     elsif answered.job_type = 'tailcar-smoke' then
         perform tailcar_complete_or_fail(answered.job_id, answered.claimed_by, null);
         action := 'DELETE';
-    elsif answered.job_type <> all(job_types) then
-        action := (tailcar_fail(answered.job_id, answered.claimed_by, 'unrunnable',
-                                pg_catalog.format('the pipeline has no handler for %s jobs in %s', answered.job_type, destination),
-                                reason => 'UNKNOWN_JOB_TYPE')).action;
+    -- A consumer that does not read the checkpoint would do the job's steps again.
+    elsif answered.job_type <> all(job_types) or answered.step > 0 and answered.job_type <> all(checkpoint_types) then
+        has_handler := (answered.job_type <> all(job_types)) is not true;
+        action := (tailcar_fail(
+            answered.job_id, answered.claimed_by, 'unrunnable',
+            case when has_handler then pg_catalog.format('the job has a checkpoint, but this release declares none for %s', answered.job_type)
+                 else pg_catalog.format('the pipeline has no handler for %s jobs in %s', answered.job_type, destination)
+            end,
+            reason => case when not has_handler then 'UNKNOWN_JOB_TYPE' end)).action;
         select known.dead_reason, known.last_error into answered.dead_reason, answered.last_error
           from tailcar_job_detail as known
          where known.job_id = asked.job_id;
@@ -64,6 +71,7 @@ begin
     perform set_config('tailcar.job', pg_catalog.json_build_object(
         'job_type', answered.job_type, 'group', answered.group_name, 'trace_header', answered.trace_header,
         'dead_reason', answered.dead_reason, 'last_error', answered.last_error, 'death', answered.death,
-        'unset_fields', answered.unset_fields)::text, true);
+        'unset_fields', answered.unset_fields, 'parent_id', answered.parent_id, 'step', answered.step, 'checkpoint', answered.checkpoint,
+        'parts', answered.parts)::text, true);
 end
 $function$;

@@ -1,5 +1,5 @@
--- Returns a job's state: scheduled, queued, running, retrying, succeeded, dead or cancelled. Returns null if there is no such
--- job.
+-- Returns a job's state: scheduled, waiting, queued, running, retrying, succeeded, dead or cancelled. Returns null if there is no
+-- such job.
 CREATE OR REPLACE FUNCTION tailcar_job_state(job_id text)
  RETURNS text
  LANGUAGE plpgsql

@@ -1,5 +1,6 @@
 -- Sets a new time for a waiting or cancelled job to run, in the caller's transaction, and restores all of its attempts. The outcome
--- is RESCHEDULED, TOO_LATE or UNKNOWN, and `was` is the state that the job was in.
+-- is RESCHEDULED, TOO_LATE or UNKNOWN, and `was` is the state that the job was in. A parent still waits for its parts, and a cancelled
+-- one gets them back.
 CREATE OR REPLACE FUNCTION tailcar_reschedule_job(job_id text, run_at timestamp with time zone, OUT outcome text, OUT was text)
  RETURNS record
  LANGUAGE plpgsql
@@ -15,9 +16,15 @@ begin
     if run_at is null then
         raise invalid_parameter_value using message = 'run_at is missing';
     end if;
+    perform tailcar_lock_parents(array[id]);
     perform from job where job.job_id = id and job_type <> 'tailcar-event' for no key update;
     if not found then
         outcome := 'UNKNOWN';
+        return;
+    end if;
+    update job_waiting set run_at = coalesce(tailcar_due_at($2), clock_timestamp()) where job_waiting.job_id = id;
+    if found then
+        select 'RESCHEDULED', 'waiting' into outcome, was;
         return;
     end if;
     perform from outbox where outbox.job_id = id for update;
@@ -25,14 +32,16 @@ begin
         -- Above read committed, this fails if the job has been redriven since the caller's snapshot.
         perform from job_death where job_death.job_id = id for update;
     end if;
-    select status, enqueued_at, dead_reason, dismissed_at, max_attempts, attempt_count, turn_group into known
+    select status, enqueued_at, dead_reason, dismissed_at, max_attempts, attempt_count, turn_group, parent_id into known
       from tailcar_job_detail as job
      where job.job_id = id;
     was := tailcar_state(known.status, tailcar_due_at(known.enqueued_at), known.dead_reason, known.dismissed_at);
     due_at := coalesce(tailcar_due_at(run_at), clock_timestamp());
     -- A job that is running, has succeeded or is dead cannot be rescheduled. Neither can a job that was cancelled during its only
-    -- attempt: its handler may have kept running, and a job with a single attempt must not start twice.
-    if was in ('running', 'succeeded', 'dead') or (known.max_attempts, known.attempt_count) = (1, 1) then
+    -- attempt: its handler may have kept running, and a job with a single attempt must not start twice. Nor can a
+    -- part whose parent no longer waits for it.
+    if was in ('running', 'succeeded', 'dead') or (known.max_attempts, known.attempt_count) = (1, 1)
+       or known.parent_id is not null and not tailcar_hold_parent(known.parent_id) then
         outcome := 'TOO_LATE';
         return;
     end if;

@@ -14,7 +14,9 @@ CREATE OR REPLACE FUNCTION tailcar_complete(job_ids text[], holders uuid[], runs
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    done uuid[];
+    done    uuid[];
+    parents text[];
+    sizes   bigint[];
 begin
     with ended as (
         delete from outbox
@@ -24,7 +26,13 @@ begin
     ), recorded as (
         insert into job_success table ended
     )
-    select array(select claimed_by from ended) into done;
+    select coalesce(array_agg(claimed_by), '{}'),
+           array_agg(parent_id) filter (where parent_id is not null), array_agg(part_size) filter (where parent_id is not null)
+      into done, parents, sizes
+      from ended;
+    if parents is not null then
+        perform tailcar_note_successes(parents, sizes);
+    end if;
     return done;
 end
 $function$;

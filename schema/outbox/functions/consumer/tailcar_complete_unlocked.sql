@@ -11,6 +11,8 @@ CREATE OR REPLACE FUNCTION tailcar_complete_unlocked(job_ids text[], holders uui
 AS $function$
 declare
     completed integer;
+    parents   text[];
+    sizes     bigint[];
 begin
     with ended as (
         delete from outbox
@@ -19,9 +21,15 @@ begin
          where ctid = any(array(select (select ctid from outbox where job_id = id and claimed_by = holder for update skip locked)
                                   from unnest(job_ids, holders) as held (id, holder)))
         returning (tailcar_success_of(outbox, null)).*
+    ), recorded as (
+        insert into job_success table ended
     )
-    insert into job_success table ended;
-    get diagnostics completed = row_count;
+    select count(*), array_agg(parent_id) filter (where parent_id is not null), array_agg(part_size) filter (where parent_id is not null)
+      into completed, parents, sizes
+      from ended;
+    if parents is not null then
+        perform tailcar_note_successes(parents, sizes);
+    end if;
     if completed < cardinality(job_ids) then
         return query
         select holder, answer

@@ -1,4 +1,5 @@
--- Returns what has become of a claim: 'held' if it still holds its job, 'done' if it has completed it, and otherwise 'lost'.
+-- Returns what has become of a claim: 'held' if it still holds its job, 'done' if it has completed it or its latest step, and
+-- otherwise 'lost'.
 CREATE OR REPLACE FUNCTION tailcar_standing(id text, holder uuid)
  RETURNS text
  LANGUAGE plpgsql
@@ -11,6 +12,7 @@ begin
                 when exists (select from job_success
                               where created_at = (select created_at from job where job_id = id collate "C")
                                 and job_id = id collate "C" and claimed_by = holder) then 'done'
+                when exists (select from job_step where job_id = id collate "C" and claimed_by = holder) then 'done'
                 else 'lost'
            end;
 end

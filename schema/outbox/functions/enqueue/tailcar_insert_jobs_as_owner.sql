@@ -2,7 +2,7 @@
 -- from that job (see tailcar_difference). A null max_attempts or max_age comes from the job type.
 --
 -- The arrays have an element for each job, and one that would have only nulls may be null. `extras` has what few jobs need: an object
--- with any of `artifact`, `window` and `unset_fields`.
+-- with any of `artifact`, `window`, `unset_fields`, `parent_id` and `size`.
 CREATE OR REPLACE FUNCTION tailcar_insert_jobs_as_owner(
     job_ids text[],
     job_types text[],
@@ -35,13 +35,14 @@ begin
     with written as (
         insert into job (job_id, job_type, destination, payload, payload_bytes, unset_fields, job_key, group_name, ordering_key,
                          trace_header, requested_at, requested_delay, artifact_key, artifact_offset, artifact_length,
-                         dataset, window_start, window_generation)
+                         dataset, window_start, window_generation, parent_id, part_size)
         select id, type, tailcar_checked_destination(id, type, attempts, age, queue), payload,
                case when not tailcar_payload_is_small(payload) then tailcar_payload_bytes(payload) end, extra -> 'unset_fields',
                left(key, 256), group_name, ordering_key, trace_header,
                coalesce(tailcar_due_at(run_at), clock_timestamp()), tailcar_due_at(run_at) - clock_timestamp(),
                extra #>> '{artifact, key}', (extra #>> '{artifact, offset}')::bigint, (extra #>> '{artifact, length}')::bigint,
-               extra #>> '{window, dataset}', (extra #>> '{window, start}')::timestamptz, (extra #>> '{window, generation}')::integer
+               extra #>> '{window, dataset}', (extra #>> '{window, start}')::timestamptz, (extra #>> '{window, generation}')::integer,
+               extra ->> 'parent_id', case when extra ? 'parent_id' then coalesce((extra ->> 'size')::bigint, 1) end
           from (select *
                   from unnest(job_ids, job_types, destinations, payloads, $5, max_ages, keys, run_ats, ordering_keys, trace_headers,
                               group_names, extras) with ordinality
@@ -61,12 +62,14 @@ begin
     end if;
 
     insert into outbox (job_id, destination, job_type, ordering_key, trace_header, payload_bytes, has_window, enqueued_at,
-                        max_attempts, max_age, awaits_max_attempts, awaits_max_age, turn_group, is_parked, next_attempt_at, send_at)
+                        max_attempts, max_age, awaits_max_attempts, awaits_max_age, turn_group, is_parked, next_attempt_at, send_at,
+                        parent_id, part_size)
     select id, queue, type, ordering_key, trace_header, (sizes ->> id)::integer, extra #>> '{window, dataset}' is not null,
            greatest(run_at, clock_timestamp()),
            coalesce(attempts, known.max_attempts, tailcar_default_attempts()), coalesce(age, known.max_age),
            attempts is null and known.job_type is null, age is null and known.job_type is null,
-           line.name, line.name is not null, greatest(run_at, now()), case when line.name is null then greatest(run_at, now()) end
+           line.name, line.name is not null, greatest(run_at, now()), case when line.name is null then greatest(run_at, now()) end,
+           extra ->> 'parent_id', case when extra ? 'parent_id' then coalesce((extra ->> 'size')::bigint, 1) end
       from unnest(job_ids, job_types, destinations, $5, max_ages, run_ats, ordering_keys, trace_headers, group_names, extras, are_new)
            with ordinality as asked (id, type, queue, attempts, age, run_at, ordering_key, trace_header, group_name, extra, is_new, place)
       left join tailcar_job_type as known on known.job_type = type collate "C"

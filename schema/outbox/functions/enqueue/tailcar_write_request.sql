@@ -9,7 +9,11 @@ declare
     outcome    text;
     difference text;
 begin
-    select * into job_id, outcome, difference from tailcar_insert_jobs(request);
+    if request -> 0 -> 'parts' is null then
+        select * into job_id, outcome, difference from tailcar_insert_jobs(request);
+    else
+        select * into job_id, outcome, difference from tailcar_insert_parts(null, request);
+    end if;
     if outcome = 'CONFLICT' and not ignores_conflict then
         perform tailcar_enqueue_conflict('job ' || job_id, difference);
     end if;

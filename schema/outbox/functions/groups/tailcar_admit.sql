@@ -1,16 +1,18 @@
--- Admits the parked jobs of a destination that its limits now allow to run. The relay and the workers call it before they read
--- messages, and each call does a bounded amount of work. schema/README.md explains turns, notes, looks and bookmarks.
+-- Admits the parked jobs of a destination that its limits now allow to run, and releases its parents whose parts have ended. The relay
+-- and the workers call it before they read messages, and each call does a bounded amount of work. schema/README.md explains turns,
+-- notes, looks and bookmarks.
 --
 -- The result says how many jobs were admitted, and how long the caller may wait before the next call if nothing changes. The
 -- caller must send no message unless may_send is true. If has_rate is true, it must first pass its jobs to tailcar_hold_back.
--- is_used says whether the destination has a limit or active groups.
+-- is_used says whether the destination has a limit or active groups, and has_parents whether a job of it waits for its parts.
 CREATE OR REPLACE FUNCTION tailcar_admit(
     queue text,
     OUT admitted integer,
     OUT wait interval,
     OUT may_send boolean,
     OUT has_rate boolean,
-    OUT is_used boolean
+    OUT is_used boolean,
+    OUT has_parents boolean
 )
  RETURNS record
  LANGUAGE plpgsql
@@ -48,12 +50,16 @@ begin
     may_send := (rule.is_limited and rule.applied_until < 'infinity') is not true;
     has_rate := rule.rate is not null;
     is_used := true;
+    has_parents := (select true from job_waiting where destination = queue order by waiting_since desc limit 1) is true;
     if not is_alone then
         wait := '10 ms';
         return;
     end if;
     -- The steps below read the turns and notes that these triggers write, so they must not wait for the commit.
     set constraints job_lines_up, job_leaves_line immediate;
+    if exists (select from job_part_note where destination = queue) then
+        perform tailcar_release_parents(queue);
+    end if;
     if rule.applied_until < 'infinity' then
         perform tailcar_apply_limit(rule, moment);
         wait := '0';

@@ -23,8 +23,8 @@ begin
     select destination, turn_group, job_type, enqueued_at, standing,
            case when standing = 'waiting' then enqueued_at + max_age when is_parked then greatest(next_attempt_at, enqueued_at) end,
            -- A job that comes under a limit only after its commit keeps the position that it had.
-           case when tg_op = 'UPDATE' then sequence end, status = 'PENDING'
-      into turn.destination, turn.group_name, turn.job_type, turn.enqueued_at, turn.state, turn.wake_at, turn.place, is_new
+           case when tg_op = 'UPDATE' then sequence end, status = 'PENDING', step > 0
+      into turn.destination, turn.group_name, turn.job_type, turn.enqueued_at, turn.state, turn.wake_at, turn.place, is_new, turn.has_steps
       from outbox
      cross join lateral (select tailcar_turn_state(outbox, clock_timestamp())) as derived (standing)
      where job_id = id and turn_group is not null;
@@ -44,12 +44,12 @@ begin
         if tg_op <> 'INSERT' then
             select * into former from tailcar_turn where job_id = id;
         end if;
-        insert into tailcar_turn as known (job_id, destination, group_name, job_type, place, state, enqueued_at, wake_at)
+        insert into tailcar_turn as known (job_id, destination, group_name, job_type, place, state, enqueued_at, wake_at, has_steps)
         values (id, turn.destination, turn.group_name, turn.job_type, coalesce(turn.place, nextval('tailcar_order_seq')), turn.state,
-                turn.enqueued_at, turn.wake_at)
+                turn.enqueued_at, turn.wake_at, turn.has_steps is true)
             on conflict (job_id) do update
            set (state, enqueued_at, wake_at, changed_by) = (excluded.state, excluded.enqueued_at, excluded.wake_at, default),
-               (counted_at, group_counted_at, has_lapsed) = (null, null, false),
+               (counted_at, group_counted_at, has_lapsed, has_steps) = (null, null, false, excluded.has_steps),
                admitted_at = case when is_new is not true then known.admitted_at end;
     end if;
 
@@ -60,8 +60,8 @@ begin
         unused := true;
         if tg_table_name = 'outbox' then
             unused := old.claimed_by is null
-                      or (new.attempt_count + 1, new.blocked_count, new.deferred_count)
-                         is not distinct from (old.attempt_count, old.blocked_count, old.deferred_count);
+                      or (new.attempt_count + 1, new.blocked_count, new.deferred_count, new.step)
+                         is not distinct from (old.attempt_count, old.blocked_count, old.deferred_count, old.step);
         end if;
     end if;
     insert into tailcar_group_note (destination, group_name, counted_at, group_counted_at, is_unused, wake_at)

@@ -41,7 +41,7 @@ begin
       into merged, since
       from (select outbox as replaced
               from outbox
-             where job_id = any(older) and tailcar_turn_state(outbox, moment) in ('retrying', 'waiting')
+             where job_id = any(older) and tailcar_turn_state(outbox, moment) in ('retrying', 'waiting') and step = 0
                for update skip locked) as locked;
     if since is not null then
         update outbox set (unrunnable_count, unrunnable_since) = (0, since) where job_id = newest and unrunnable_count is null;

@@ -28,9 +28,15 @@ begin
     end if;
     outcome := 'FINISHED';
 
+    -- A waiting parent dies by way of the outbox. If it is being released, this waits, and then finds it there.
+    perform from job_waiting where job_waiting.job_id = id for update;
+    if found then
+        was := 'waiting';
+        perform tailcar_stop_waiting(array[id]), tailcar_cancel_parts_of(id, with_parent => true), tailcar_note_parts(id);
+    end if;
     select * into its from outbox where outbox.job_id = id for update;
     if found then
-        was := tailcar_state(its.status, tailcar_due_at(its.enqueued_at), null, null);
+        was := coalesce(was, tailcar_state(its.status, tailcar_due_at(its.enqueued_at), null, null));
         -- A handler cannot cancel its own job from within the job's transaction, which is about to complete it.
         if (its.claimed_by::text = current_setting('tailcar.claim', true)) is not true then
             perform tailcar_record_death(its, 'CANCELLED', case when was = 'running' then 'cancelled while it ran' end, by_service);

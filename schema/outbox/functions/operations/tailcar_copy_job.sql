@@ -4,6 +4,8 @@
 --
 -- The copy keeps the original's destination, unless the original is dead or cancelled and no live host declares that destination
 -- any more. It then goes to the destination that its type has now. If the original's time has not come, the copy keeps that too.
+--
+-- A part's copy replaces it while its parent waits. A parent's copy gets its counts, so it can be made only once they are frozen.
 CREATE OR REPLACE FUNCTION tailcar_copy_job(
     id text,
     payload jsonb,
@@ -36,6 +38,7 @@ declare
     outcome  text;
     key      text;
     copy_id  text;
+    parent   text;
 begin
     if error is not null then
         raise invalid_parameter_value using message = error;
@@ -58,7 +61,9 @@ begin
          where earlier.result @> jsonb_build_object('copied', jsonb_build_array(id)) and selection -> 'preview' = to_jsonb(preview);
     end if;
 
+    perform tailcar_lock_parents(array[id]) where preview is not null;
     select * into original from tailcar_job_detail where job_id = id collate "C";
+    select job_id into parent from job_waiting where job_id = original.parent_id;
     select destination into moved_to
       from tailcar_job_type
      where job_type = original.job_type collate "C" and destination <> original.destination and held_until > now()
@@ -75,6 +80,7 @@ begin
         when original.job_id is null then 'missing'
         when version <> seen -> 'version' or preview is not null and moved_to is distinct from seen ->> 'moved_to' then 'changed'
         when original.job_type in ('tailcar-event', 'tailcar-smoke') then 'not_copyable'
+        when exists (select from job_parent where job_id = original.job_id and released_at is null) then 'not_copyable'
         when tailcar_has_newer_window(id) then 'stale'
         else 'copied'
     end;
@@ -107,6 +113,15 @@ begin
              where job_id = copy_id collate "C";
             insert into job_artifact (job_id, artifact_key) select copy_id, original.artifact_key where original.artifact_key is not null;
         end if;
+        perform tailcar_replace_part(id, copy_id) where parent is not null;
+        insert into job_parent
+        select copy_id, coalesce(moved_to, destination), depth, counts_dead, released_at, parts, succeeded, dead, holding, cancelled, size,
+               size_done
+          from job_parent
+         where job_id = original.job_id;
+        if found then
+            update outbox set is_parent = true where job_id = copy_id collate "C";
+        end if;
         -- For a debounced type (the limit `latest`), a group's newest job replaces the older ones. A copy of old
         -- work must not replace a newer job. So the copy's turn gets a negative place, which puts it before every job
         -- that was enqueued normally. tailcar_line_up keeps that place.
@@ -124,6 +139,7 @@ begin
         'copy_id', copy_id,
         'key', key,
         'moved_to', moved_to,
+        'replaces_part_of', parent,
         'run_at', to_char(run_at at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'),
         'state', tailcar_state(original.status, original.enqueued_at, original.dead_reason, original.dismissed_at),
         'awaits_operator', original.dead_reason <> 'STALE' and original.dismissed_at is null,

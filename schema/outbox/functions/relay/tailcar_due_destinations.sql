@@ -25,6 +25,8 @@ begin
                  where destination = queue collate "C" and wake_at between mark.wakes_from and now()
                  order by wake_at
                  limit 1)
+            -- While parts keep ending, their notes are added in batches.
+            or exists (select from job_part_note where destination = queue collate "C" and noted_at < now() - interval '100 ms')
             or (select applied_until < 'infinity' from tailcar_limit where destination = queue collate "C")
             or (select paused_until > now() from lane where destination = queue collate "C") is not true
                and ((select true

@@ -5,7 +5,7 @@
 -- until after `horizon`. Only running jobs count then.
 --
 -- is_for_workers says that workers run the destination's jobs. A worker wakes the relay itself for its follow-up jobs
--- and retries, so a worker's job counts only if it is in a group, or shares a group's limit.
+-- and retries, so a worker's job counts only if it is in a group, shares a group's limit, or is a part.
 CREATE OR REPLACE FUNCTION tailcar_has_job_in_flight(queue text, is_for_workers boolean, is_open boolean, horizon timestamp with time zone)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -22,13 +22,14 @@ begin
     end if;
     -- Running jobs have no index of their own, since every claim would have to update it. So this reads unfinished jobs,
     -- including parked ones, and stops after the newest 50,000 to bound the cost.
-    return not is_for_workers and exists (
+    return (not is_for_workers or exists (select from job_waiting)) and exists (
         select
-          from (select lease_until, is_parked, next_attempt_at
+          from (select lease_until, is_parked, next_attempt_at, parent_id
                   from outbox
                  where destination = queue and enqueued_at <= now()
                  order by enqueued_at desc
                  limit 50000) as newest
-         where lease_until > now() or is_open and not is_parked and next_attempt_at <= horizon);
+         where (lease_until > now() or is_open and not is_parked and next_attempt_at <= horizon)
+           and (not is_for_workers or parent_id is not null));
 end
 $function$;

@@ -1,5 +1,5 @@
 -- Deletes up to `most` jobs that succeeded, became STALE, or were dismissed or cancelled longer ago than `age`, the oldest first.
--- It skips locked jobs, and returns how many it has deleted.
+-- It skips locked jobs, and the parts of a parent that may yet run. It returns how many it has deleted.
 CREATE OR REPLACE FUNCTION tailcar_remove_jobs(age interval, most bigint)
  RETURNS bigint
  LANGUAGE plpgsql
@@ -24,7 +24,16 @@ begin
                      where (dead_reason = 'STALE' or dismissed_at is not null) and coalesce(dismissed_at, finished_at) < now() - age
                      order by 2)
                    order by since) as old
-            cross join lateral (select ctid from job where job_id = old.job_id for update skip locked) as locked
+            cross join lateral (select ctid
+                                  from job
+                                 where job_id = old.job_id
+                                   and (parent_id is null
+                                        or coalesce((select true from job_waiting where job_id = job.parent_id),
+                                                    (select true from outbox where job_id = job.parent_id),
+                                                    (select dead_reason <> 'STALE' and dismissed_at is null
+                                                       from job_death
+                                                      where job_id = job.parent_id)) is not true)
+                                   for update skip locked) as locked
             -- Only a lock shows whether the job has been redriven since this statement began.
              left join lateral (select true as is_old
                                   from job_death

@@ -1,6 +1,6 @@
 -- Ends many claims of a worker without waiting for any job's row lock, and returns a row for each, in order. Each kind is one that
 -- tailcar_end_attempt accepts, with the arguments that follow, or complete or confirm. The kind confirm changes nothing: it only
--- asks whether the handler has completed the job in its own transaction.
+-- asks whether the handler has completed the job in its own transaction. `outputs` is for complete: see tailcar_complete_with.
 --
 -- Each outcome is one that tailcar_end_attempt returns, or `done` if the job has succeeded, or `locked` if another
 -- transaction has locked the job, which is then left unchanged.
@@ -14,7 +14,8 @@ CREATE OR REPLACE FUNCTION tailcar_end_claims(
     starts boolean[],
     declared_attempts integer[],
     declared_bases interval[],
-    declared_caps interval[]
+    declared_caps interval[],
+    outputs jsonb[] DEFAULT NULL::jsonb[]
 )
  RETURNS TABLE(outcome text, due timestamp with time zone)
  LANGUAGE plpgsql
@@ -28,8 +29,9 @@ declare
     held record;
 begin
     for held in select *
-                  from unnest(job_ids, holders, kinds, errors, waits, reasons, starts, declared_attempts, declared_bases, declared_caps)
-                    as asked (id, holder, kind, error, wait, reason, has_started, max_attempts, base, cap)
+                  from unnest(job_ids, holders, kinds, errors, waits, reasons, starts, declared_attempts, declared_bases, declared_caps,
+                              outputs)
+                    as asked (id, holder, kind, error, wait, reason, has_started, max_attempts, base, cap, output)
     loop
         due := null;
         perform from outbox
@@ -41,7 +43,7 @@ begin
                 outcome := case held.kind when 'confirm' then 'lost' else 'locked' end;
             end if;
         elsif held.kind = 'complete' then
-            perform tailcar_complete_or_fail(held.id, held.holder, null);
+            perform tailcar_complete_with(held.id, held.holder, null, held.output);
             outcome := 'done';
         else
             select * into outcome, due

@@ -3,12 +3,14 @@
 -- Citus chooses two-phase commit when it begins to copy rows into one of its tables, even if none follows. Such a copy
 -- reaches no shard, so one table on the coordinator serves every node, wherever shards move and whichever node is down.
 with fenced (relation, events) as (values
-    -- Enqueuing, publishing, completing, cancelling and rescheduling. Turns and notes change only together with one of these.
+    -- Enqueuing, publishing, completing, continuing, cancelling and rescheduling. Turns, notes and checkpoints change only together
+    -- with one of these.
     ('job', 'insert'),
     ('integration_event', 'insert'),
     ('job_success', 'insert'),
     ('job_death', 'insert or update or delete'),
     ('outbox', 'update of enqueued_at'),
+    ('job_waiting', 'update of run_at'),
     ('tailcar_stored_schedule', 'insert or update or delete'),
     ('artifact', 'update of state'),
     ('collection_window', 'insert or update')

@@ -55,8 +55,8 @@ for renewal in
          cross join aclexplode(acl)
          where 'outbox'::regclass <> all(existing) and grantee not in (0, outbox_owner)
     )
-    select format('grant %s on outbox, job_success, job_death, job_artifact, jobs, tailcar_job_detail, tailcar_messages to %s',
-                  privilege_type, grantee)
+    select format('grant %s on outbox, job_success, job_death, job_artifact, job_step, job_waiting, job_parent, job_part_note, jobs, '
+                  'tailcar_job_detail, tailcar_messages to %s', privilege_type, grantee)
       from granted
      where is_whole and privilege_type in ('SELECT', 'UPDATE', 'DELETE')
     union all
@@ -75,13 +75,19 @@ for renewal in
 loop
     execute renewal;
 end loop;
--- A user who was given permissions in place of Tailcar's roles gets the functions of stored schedules when they are new: those of a
--- writer if it may enqueue, and those of a reconciler if it may advance declared schedules.
+-- A user who was given permissions in place of Tailcar's roles gets each new function that belongs with one that it may call, and those
+-- that fire stored schedules if it may advance declared ones.
 for renewal in
     with granted (grantee, functions) as (
-        select (aclexplode(proacl)).grantee, '{tailcar_set_schedule, tailcar_remove_schedule, tailcar_get_schedule}'::name[]
-          from pg_proc
-         where oid = 'tailcar_insert_jobs_as_owner'::regproc
+        select (aclexplode(proacl)).grantee, functions::name[]
+          from (values ('tailcar_insert_jobs_as_owner', '{tailcar_set_schedule, tailcar_remove_schedule, tailcar_get_schedule,
+                                                          tailcar_insert_parts, tailcar_enqueue_parent, tailcar_add_parts}'),
+                       ('tailcar_job_state', '{tailcar_job_status}'),
+                       ('tailcar_cancel_job', '{tailcar_cancel_parts}'),
+                       ('tailcar_finish', '{tailcar_continue, tailcar_finish_with}'),
+                       ('tailcar_complete_or_fail', '{tailcar_complete_with}'),
+                       ('tailcar_revive', '{tailcar_lock_parents}')) as related (name, functions)
+          join pg_proc on pronamespace = 'tailcar_outbox'::regnamespace and proname = name and prosecdef
         union
         select grantee, '{tailcar_due_schedules, tailcar_advance_schedules, tailcar_fail_schedules}'
           from pg_class, aclexplode(relacl)
@@ -89,7 +95,8 @@ for renewal in
     )
     select format('grant execute on function %s to %s', oid::regprocedure, grantee::regrole)
       from granted
-      join pg_proc on pronamespace = 'tailcar_outbox'::regnamespace and proname = any(functions) and oid <> all(existing)
+      join pg_proc on pronamespace = 'tailcar_outbox'::regnamespace and proname = any(functions) and prosecdef
+                  and oid <> all(existing)
      where grantee not in (0, outbox_owner)
        and pg_get_userbyid(grantee) not in (select unnest(array[tailcar_role(component), 'tailcar_' || component])
                                               from unnest(components) as component)

@@ -1,0 +1,17 @@
+-- Adds parts to a parent that is still waiting, in the caller's transaction, and returns a row for each, in order. The outcome is
+-- CREATED, KNOWN, or CONFLICT for a part with ignore_conflict.
+CREATE OR REPLACE FUNCTION tailcar_add_parts(parent_id text, parts json)
+ RETURNS TABLE(job_id text, outcome text)
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    error constant text := case when parent_id is null then 'parent_id is missing' else tailcar_parts_error(parts) end;
+begin
+    if error is not null then
+        raise invalid_parameter_value using message = error;
+    end if;
+    return query select part.job_id, part.outcome from tailcar_insert_parts(parent_id, parts) as part;
+end
+$function$;

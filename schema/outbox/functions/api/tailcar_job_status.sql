@@ -1,0 +1,67 @@
+-- Returns a job's state, progress, result and last error, all as of one instant, or nulls if there is no such job.
+--
+-- The progress is `done` of `total`. It is what the job's last step has reported, or else the sizes of its parts that have succeeded and
+-- of all its parts. `steps` counts the checkpoints that it has committed.
+CREATE OR REPLACE FUNCTION tailcar_job_status(
+    job_id text,
+    OUT id text,
+    OUT job_type text,
+    OUT state text,
+    OUT done bigint,
+    OUT total bigint,
+    OUT result jsonb,
+    OUT error text,
+    OUT dead_reason text,
+    OUT steps integer,
+    OUT parts jsonb
+)
+ RETURNS record
+ LANGUAGE plpgsql
+ STABLE SECURITY DEFINER
+ SET enable_seqscan TO 'off'
+ SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
+AS $function$
+declare
+    wanted constant text collate "C" := tailcar_full_id(job_id);
+    last   job_step;
+begin
+    select job.job_id, job.job_type, tailcar_state(status, tailcar_due_at(enqueued_at), job.dead_reason, dismissed_at), job.result,
+           case when status <> 'SUCCEEDED' then last_error end, job.dead_reason
+      into id, job_type, state, result, error, dead_reason
+      from tailcar_job_detail as job
+     where job.job_id = wanted;
+    if not found then
+        return;
+    end if;
+    select * into last from job_step where job_step.job_id = wanted;
+    steps := coalesce(last.step, 0);
+    parts := tailcar_parts_of(wanted);
+    if last.done is not null then
+        -- The last step reports no progress, since it ends the job.
+        done := case when state = 'succeeded' then coalesce(last.total, last.done) else last.done end;
+        total := last.total;
+    elsif parts is not null then
+        select size_done, size into done, total from tailcar_part_counts(wanted);
+    end if;
+end
+$function$;
+
+-- Returns the status of the job with this type and key.
+CREATE OR REPLACE FUNCTION tailcar_job_status(
+    job_type text,
+    key text,
+    OUT id text,
+    OUT job_type text,
+    OUT state text,
+    OUT done bigint,
+    OUT total bigint,
+    OUT result jsonb,
+    OUT error text,
+    OUT dead_reason text,
+    OUT steps integer,
+    OUT parts jsonb
+)
+ RETURNS record
+ LANGUAGE sql
+ STABLE
+    return tailcar_job_status(tailcar_job_id($1, pg_catalog.json_build_object('key', key)));

@@ -1,0 +1,25 @@
+-- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
+
+-- Each row counts the parts of one job. Only tailcar_release_parents changes it, by adding the notes in job_part_note.
+-- Read it with tailcar_part_counts, which includes the notes that are left.
+CREATE TABLE job_parent (
+    job_id text COLLATE "C" NOT NULL,
+    destination text COLLATE "C" NOT NULL,
+    -- 1 for a parent that is no part, 2 for one that is a part of that, and so on.
+    depth integer NOT NULL,
+    -- Whether a dead part counts as ended. Otherwise it holds the parent until it is redriven or dismissed.
+    counts_dead boolean NOT NULL,
+    -- When the parts had all ended, and the parent moved to the outbox. The counts are frozen from then on.
+    released_at timestamp with time zone,
+    parts bigint NOT NULL DEFAULT 0,
+    succeeded bigint NOT NULL DEFAULT 0,
+    dead bigint NOT NULL DEFAULT 0,
+    -- How many of the dead parts have not been dismissed.
+    holding bigint NOT NULL DEFAULT 0,
+    -- This includes the parts that are STALE.
+    cancelled bigint NOT NULL DEFAULT 0,
+    -- The sum of the parts' sizes, and in size_done of those that have succeeded.
+    size bigint NOT NULL DEFAULT 0,
+    size_done bigint NOT NULL DEFAULT 0,
+    CONSTRAINT job_parent_pkey PRIMARY KEY (job_id)
+) WITH (fillfactor=70, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_scale_factor=0.1, autovacuum_vacuum_cost_delay=0);
