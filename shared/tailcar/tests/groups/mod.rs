@@ -1,12 +1,13 @@
 //! Jobs in groups, and the limits of destinations. Time is moved by hand, except for whole pipelines in `long/hosts.rs`.
 
+mod ages;
 mod bookmarks;
 mod changes;
 mod commits;
 mod enqueuing;
 mod model;
 mod neighbours;
-mod outbox;
+pub mod outbox;
 mod pages;
 mod rates;
 mod refunds;

@@ -1,0 +1,9 @@
+//! The SQL of parts and steps, with one move at a time. `steps/` runs them in real hosts.
+
+mod cancelling;
+mod fixtures;
+mod limits;
+mod model;
+mod racing;
+mod rejecting;
+mod releasing;
