@@ -51,6 +51,9 @@
 //! | limit, order or debounce the jobs of each customer | [`JobRequest::group`], [`Limit`] |
 //! | let each customer set a schedule | [`JobRequest::schedule`] |
 //! | cancel or reschedule a job, or look up its state | [`Payload::cancel`], [`Payload::reschedule`], [`Payload::state`] |
+//! | return a result, and read it or wait for it | [`Returns`], [`Payload::status`], [`Payload::wait_for`] |
+//! | run a long job in steps | [`Steps`], [`Step`] |
+//! | run a job after many others | [`JobRequest::parts`] |
 //! | say whether and when to try again | [`JobType::retry_for`], [`Failure`] |
 //! | call another service and write rows in one job | [`prepare_and_apply`] |
 //! | publish an integration event | [`NewEvent`], [`publish()`] |
@@ -103,17 +106,18 @@ pub use database::migrate::{Migrated, install as migrate, migration_sql};
 /// *(feature `worker`)*
 #[cfg(feature = "_engine")]
 pub use handler::{
-    ExternalHandler, Failure, FinishMode, Handler, Hook, Isolation, Job, StopSignal, external,
-    prepare_and_apply, transaction,
+    ExternalHandler, Failure, FinishMode, Handler, Hook, Isolation, Job, Step, StopSignal, external,
+    prepare_and_apply, transaction, with_output,
 };
 pub use job::identity::NotAJobId;
 pub use job::window;
 pub use job::{
     Backoff, Cancellation, Conflict, DeadReason, Death, Difference, Enqueued, EnqueuedJob, Error, EventId,
     Identity, InvalidJob, InvalidSchedule, JobId, JobRequest, JobState, JobStatus, JobType, Limit, NewEvent,
-    NewJob, PAYLOAD_BYTES_MAX, Part, Payload, Rescheduling, ScheduleChange, Statement, StoredSchedule,
-    WindowRef, cancel, enqueue, enqueue_all, enqueue_one, job_state, publish, publish_traced, reschedule,
-    wake,
+    NewJob, OUTPUT_BYTES_MAX, PAYLOAD_BYTES_MAX, Part, PartCounts, Payload, Progress, Rescheduling, Returns,
+    ScheduleChange, Statement, Status, Steps, StoredSchedule, WindowRef, add_parts, cancel, cancel_parts,
+    enqueue, enqueue_all, enqueue_one, job_state, job_status, publish, publish_traced, reschedule,
+    wait_for_job, wake,
 };
 /// *(feature `lambda`)*
 #[cfg(feature = "lambda")]

@@ -55,6 +55,10 @@ pub async fn claimed(db: &PgPool, id: &JobId) -> ClaimedJob {
     answered.job.unwrap()
 }
 
+/// The states of a job that has no parts.
+pub const ORDINARY_STATES: [JobStatus; 5] =
+    [JobStatus::Pending, JobStatus::Claimed, JobStatus::Retry, JobStatus::Succeeded, JobStatus::Dead];
+
 /// Moves a PENDING job to `status`.
 pub async fn put_in_state(db: &PgPool, id: &JobId, status: JobStatus) {
     if status == JobStatus::Pending {
@@ -63,6 +67,7 @@ pub async fn put_in_state(db: &PgPool, id: &JobId, status: JobStatus) {
     let claim = claimed(db, id).await.claim;
     match status {
         JobStatus::Pending | JobStatus::Claimed => {}
+        JobStatus::Waiting => panic!("only a job that was enqueued with parts waits for them"),
         JobStatus::Retry => {
             let retried = give_back::retry(db, &claim, Duration::ZERO, "it failed").await.unwrap();
             assert!(matches!(retried, ClaimEnd::Waiting { .. }), "{retried:?}");

@@ -11,8 +11,9 @@ use std::time::Instant;
 use tracing::warn;
 
 use super::claim::Claim;
-use super::finish::Step;
+use super::finish::Finish;
 use super::host::Host;
+use super::output::Output;
 use super::report::Kind;
 use super::{Attempt, Unfinished};
 use crate::process::telemetry::Chain;
@@ -32,6 +33,15 @@ const FINISH_ONLY_ATTEMPT: &str = "\
       from tailcar_outbox.tailcar_finish(split_part($1::text, ' ', 1), \
                                          set_config('tailcar.only_attempt', \
                                                     set_config('tailcar.claim', split_part($1::text, ' ', 2), true), true)::uuid)";
+
+/// The variant of [`FINISH`] that stores an output, which is the JSON object at the end of the parameter. The parameter's third
+/// word repeats the claim's token if the job is allowed only one attempt. That setting is named in the call, so it is set first.
+const FINISH_WITH: &str = "\
+    select set_config('idle_in_transaction_session_timeout', '30s', true) \
+      from set_config('tailcar.only_attempt', split_part($1::text, ' ', 3), true) as only_attempt, \
+           tailcar_outbox.tailcar_finish_with(split_part($1::text, ' ', 1), \
+                                              set_config('tailcar.claim', split_part($1::text, ' ', 2), only_attempt is not null)::uuid, \
+                                              substr($1::text, strpos($1::text, '{'))::jsonb)";
 
 const NOT_COMMITTED: &str = "its handler took the finish statement but returned without committing it";
 
@@ -56,6 +66,14 @@ impl Delegation {
         claim.delegation().0.taken_at.get_or_init(Instant::now);
         let sql = if claim.is_only_attempt() { FINISH_ONLY_ATTEMPT } else { FINISH };
         Statement { sql, parameter: format!("{} {}", claim.job_id(), claim.claimed_by()) }
+    }
+
+    /// Like [`take`](Self::take), for a statement that also stores `output`.
+    pub(crate) fn take_with(claim: &Claim, output: &Output) -> Statement {
+        let ids = Self::take(claim).parameter;
+        let only_attempt =
+            if claim.is_only_attempt() { claim.claimed_by().to_string() } else { "-".to_owned() };
+        Statement { sql: FINISH_WITH, parameter: format!("{ids} {only_attempt} {}", output.json()) }
     }
 
     pub(crate) fn is_taken(&self) -> bool {
@@ -93,7 +111,7 @@ pub(super) async fn confirm_completion(
     }
     // If the database does not answer, the caller releases the job to run again. That is safe even if the handler has completed
     // the job, because releasing a completed job changes nothing.
-    let is_done = host.finish(&attempt.claim, Step::Confirm).await;
+    let is_done = host.finish(&attempt.claim, Finish::Confirm).await;
     match (is_done.map_err(Unfinished::blocked)?, unfinished) {
         (true, None) => Ok(()),
         (true, Some(unfinished)) => {

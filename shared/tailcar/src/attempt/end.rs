@@ -7,14 +7,14 @@ use std::time::Duration;
 use sqlx::postgres::types::PgInterval;
 
 use super::answer::MessageAction;
-use super::finish::Step;
+use super::finish::Finish;
 use super::report::{Kind, Report};
 use crate::JobType;
 use crate::job::values::{error_text, interval, milliseconds};
 
 pub(crate) enum End {
     /// Completes the job, or checks whether its handler has completed it in a transaction of its own.
-    Finish(Step),
+    Finish(Finish),
     Fail(Arguments),
 }
 

@@ -16,6 +16,7 @@ use super::claim::Claim;
 use super::deadline::Deadline;
 use super::end::Outcome;
 use super::host::Host;
+use super::output::Output;
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool;
@@ -26,6 +27,9 @@ use crate::process::telemetry::Chain;
 /// The lower and the upper bound of the timeout for a statement that completes jobs. In Lambda, handlers are stopped a second
 /// before the invocation ends, and the lower bound fits into that second.
 const COMPLETION_TIME: (Duration, Duration) = (Duration::from_millis(600), Duration::from_secs(5));
+
+/// The SQLSTATE with which a statement refuses to complete a job that its claim no longer holds.
+const CLAIM_LOST: &str = "TC001";
 
 /// The result for one job of a statement that completes several.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +93,53 @@ pub async fn complete(tx: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<
     Ok(done)
 }
 
-/// Completes jobs that write no rows, and returns an outcome for each. A locked job is skipped, so that it delays no other.
+/// Like [`complete`], but stores the claims' outputs: a job with a result succeeds with it, and one with a checkpoint commits a
+/// step. If any claim has an output, the statement completes all jobs or none, and fails if a claim is [lost](is_lost).
+pub(crate) async fn complete_with_outputs(
+    tx: &mut PgConnection,
+    claims: &[&Claim],
+) -> Result<Vec<Uuid>, Error> {
+    if !claims.iter().any(|claim| claim.output().is_some()) {
+        return complete(tx, claims).await;
+    }
+    let guards = Guards::of(claims);
+    let runs_ms: Vec<_> = claims.iter().map(|claim| claim.run_time().as_millis()).collect();
+    let outputs: Vec<_> = claims.iter().map(|claim| claim.output().get()).collect();
+    sqlx::query!(
+        r#"
+        -- finish::complete_with_outputs
+        select count(case when output is null then tailcar_outbox.tailcar_complete_or_fail(id, holder, run_ms)
+                          else tailcar_outbox.tailcar_complete_with(id, holder, run_ms, output::jsonb)
+                     end)
+          from unnest($1::text[], $2::uuid[], $3::bigint[], $4::text[]) as claim (id, holder, run_ms, output)
+        "#,
+        &guards.job_ids as &[&str],
+        &guards.claimed_by,
+        &runs_ms as &[Option<i64>],
+        &outputs.iter().map(|output| output.as_ref().map(Output::json)).collect::<Vec<_>>()
+            as &[Option<&str>],
+    )
+    .fetch_one(tx)
+    .fault_point("finish::complete_with_outputs")
+    .await?;
+    Ok(guards.claimed_by)
+}
+
+/// Whether a statement has failed because its claim no longer holds the job.
+pub(super) fn is_lost(error: &sqlx::Error) -> bool {
+    error.as_database_error().is_some_and(|error| error.code().as_deref() == Some(CLAIM_LOST))
+}
+
+/// Says why the job of `claim` is not done, after the statement that should complete it has failed with `error`.
+pub(super) fn unfinished(claim: &Claim, error: sqlx::Error) -> Unfinished {
+    match claim.output().get().and_then(|output| output.refusal(&error)) {
+        Some(refusal) => Unfinished::Failed("complete", refusal),
+        None if is_lost(&error) => Unfinished::Lost,
+        None => error.into(),
+    }
+}
+
+/// Completes jobs that write no rows and have no output, and returns an outcome for each. A locked job is skipped, so that it delays no other.
 pub async fn complete_unlocked(db: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<Completion>, Error> {
     let guards = Guards::of(claims);
     let left = sqlx::query!(
@@ -126,24 +176,25 @@ pub(crate) async fn confirm(db: impl PgExecutor<'_>, claims: &[&Claim]) -> Resul
 /// Completes a job that writes no rows. While the database is unavailable it tries again: in Lambda until the invocation's
 /// deadline, and in a worker without a limit.
 pub(crate) async fn record(host: &dyn Host, claim: &Claim) -> Result<(), Unfinished> {
-    match host.finish(claim, Step::Complete).await {
+    match host.finish(claim, Finish::Complete).await {
         Ok(true) => Ok(()),
         Ok(false) => Err(Unfinished::Lost),
         Err(error) if error.is_transient() => Err(Unfinished::Unrecorded(Chain(&error).to_string())),
+        Err(Error::Database(error)) if claim.output().is_some() => Err(unfinished(claim, error)),
         Err(error) => Err(error.into()),
     }
 }
 
 /// Which of the two statements [`complete`] and [`confirm`] to run for jobs that have no open transaction.
 #[derive(Clone, Copy)]
-pub(crate) enum Step {
+pub(crate) enum Finish {
     /// Completes jobs that write no rows.
     Complete,
     /// Asks whether handlers have completed their jobs in transactions of their own.
     Confirm,
 }
 
-impl Step {
+impl Finish {
     /// Completes the job of `claim`, or checks whether its handler has. While the database is unavailable, the statement is
     /// repeated until the deadline.
     pub(super) async fn with_retries(
@@ -181,10 +232,16 @@ impl Step {
     ) -> Result<Vec<Uuid>, Error> {
         let began = Instant::now();
         let connection = timeout(limit, pool::acquire(db)).await.map_err(|_| sqlx::Error::PoolTimedOut)??;
-        let step = async |db: &mut PgConnection| match self {
-            Self::Complete => complete(db, claims).await,
+        let statement = async |db: &mut PgConnection| match self {
+            Self::Complete => match complete_with_outputs(db, claims).await {
+                // An earlier try may have succeeded, and only its response was lost.
+                Err(Error::Database(error)) if is_lost(&error) && claims.len() == 1 => {
+                    confirm(db, claims).await
+                }
+                done => done,
+            },
             Self::Confirm => confirm(db, claims).await,
         };
-        BoundedPool::whole(db).run_on(connection, limit.saturating_sub(began.elapsed()), step).await
+        BoundedPool::whole(db).run_on(connection, limit.saturating_sub(began.elapsed()), statement).await
     }
 }

@@ -13,7 +13,7 @@ use super::Unfinished;
 use super::claim::Claim;
 use super::deadline::Deadline;
 use super::end::{End, Outcome};
-use super::finish::Step;
+use super::finish::Finish;
 use super::give_back;
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
@@ -55,7 +55,7 @@ pub(crate) trait Host: Sync {
     fn end<'a>(&'a self, claim: &'a Claim, end: End) -> BoxFuture<'a, Result<Outcome, Error>> {
         let (db, deadline) = (&self.pools().main, self.deadline());
         match end {
-            End::Finish(step) => step.with_retries(db, deadline, claim).boxed(),
+            End::Finish(finish) => finish.with_retries(db, deadline, claim).boxed(),
             End::Fail(arguments) => {
                 async move { give_back::record_with_retries(db, deadline, claim, &arguments).await }.boxed()
             }
@@ -79,10 +79,10 @@ impl dyn Host + '_ {
         &self.pools().main
     }
 
-    /// Completes the job, or only checks whether its handler has, as `step` says. Returns whether the job has succeeded under
+    /// Completes the job, or only checks whether its handler has, as `finish` says. Returns whether the job has succeeded under
     /// `claim`.
-    pub async fn finish(&self, claim: &Claim, step: Step) -> Result<bool, Error> {
-        Ok(matches!(self.end(claim, End::Finish(step)).await?, Outcome::Done))
+    pub async fn finish(&self, claim: &Claim, finish: Finish) -> Result<bool, Error> {
+        Ok(matches!(self.end(claim, End::Finish(finish)).await?, Outcome::Done))
     }
 
     /// Runs `work`, but drops it and returns the reason as soon as the attempt has to stop, for example because its claim is

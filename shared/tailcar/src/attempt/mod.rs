@@ -22,6 +22,7 @@
 //! | `end` | the types for what the database is told, and for what it has decided |
 //! | `give_back` | the statement that ends the claim of an unfinished job |
 //! | `host`, `deadline` | what differs between Lambda and a worker |
+//! | `output` | the result or the checkpoint that the completion stores |
 //! | `run_time` | measures how long the handler has run |
 
 pub mod answer;
@@ -33,6 +34,7 @@ mod ending;
 pub mod finish;
 pub mod give_back;
 pub(crate) mod host;
+pub mod output;
 mod own_commit;
 pub mod report;
 mod run_time;
@@ -193,6 +195,8 @@ impl Attempt {
         (self.timeout, self.is_default_timeout) =
             (stated.unwrap_or(host.default_timeout()), stated.is_none());
         let window = claimed.window.clone();
+        // Such a handler's `prepare` may stop early, and leave it to `apply` to commit a step for the work so far.
+        let steps_in_apply = handler.outputs().has_steps() && handler.has_transaction();
         let prepare = self.around.run(caught(handler.prepare(claimed)));
         let (began, deadline) = (Instant::now(), host.deadline());
         let limit = deadline.remaining().min(self.timeout);
@@ -207,7 +211,9 @@ impl Attempt {
         self.claim.stop().set_after(deadline.remaining());
         let prepared_in = began.elapsed();
         self.claim.run_time().set(prepared_in);
-        let unfinished = match prepared.map(|prepared| self.unless_told_to_stop(prepared)) {
+        let unfinished = match prepared
+            .map(|prepared| if steps_in_apply { prepared } else { self.unless_told_to_stop(prepared) })
+        {
             Ok(Ok(effects)) => return Ok(Ready { attempt: self, window, effects, prepared_in }),
             Ok(Err(mut failure)) if !self.is_reaction_to_stop(&failure, prepared_in >= limit) => {
                 if !host.expects_other_releases() {
@@ -229,9 +235,11 @@ impl Attempt {
     }
 
     /// A handler that has read its stop signal as set has probably left a loop early, so its success counts as a failure.
+    /// A step does not claim that the work is complete, so it still commits.
     fn unless_told_to_stop<T>(&self, result: Result<T, Failure>) -> Result<T, Failure> {
         result.and_then(|value| {
-            if self.claim.stop().was_seen() { Err(Failure::transient(GAVE_UP)) } else { Ok(value) }
+            let is_incomplete = self.claim.stop().was_seen() && !self.claim.output().is_step();
+            if is_incomplete { Err(Failure::transient(GAVE_UP)) } else { Ok(value) }
         })
     }
 

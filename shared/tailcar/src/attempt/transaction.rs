@@ -10,11 +10,12 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::finish::complete;
+use super::finish::{self, complete_with_outputs};
 use super::host::Host;
 use super::own_commit::{has_ended, has_ended_before_stop};
 use super::session::{NEXT_START, Open, Settings, next_start};
 use super::{Ready, Unfinished};
+use crate::Error;
 use crate::database::watchdog::{silence, within};
 use crate::fault::FaultPoint;
 use crate::handler::Failure;
@@ -293,33 +294,44 @@ impl<'a, 'd> Transaction<'a, 'd> {
             return self.commit_and_chain(open).await;
         }
         let claims: Vec<_> = self.jobs[..=self.last].iter().map(|ready| &ready.attempt.claim).collect();
-        if complete(open.tx(), &claims).await?.len() < claims.len() {
-            return Err(Unfinished::Lost);
+        match complete_with_outputs(open.tx(), &claims).await {
+            Ok(done) if done.len() < claims.len() => Err(Unfinished::Lost),
+            Ok(_) => Ok(open.commit_last().await?),
+            // In a shared transaction the error may be about any job, but each then runs again in its own.
+            Err(Error::Database(error)) if claims[0].output().is_some() => {
+                Err(finish::unfinished(claims[0], error))
+            }
+            Err(error) => Err(error.into()),
         }
-        Ok(open.commit_last().await?)
     }
 
     /// Completes the job, commits, and begins the next transaction, all in one round trip.
     ///
     /// PostgreSQL accepts no bind parameters in a query with several statements, so the values are written into the SQL. That is
-    /// safe, since they consist only of digits, letters and dashes.
+    /// safe, since they consist only of digits, letters and dashes. An output is the user's text, so it is written in hexadecimal.
     async fn commit_and_chain(&self, open: &mut Open) -> Result<(), Unfinished> {
-        const CLAIM_LOST: &str = "TC001";
         let claim = &self.jobs[0].attempt.claim;
-        let ending = format!(
-            "-- transaction::chain\nselect tailcar_outbox.tailcar_complete_or_fail('{}', '{}', {}), {NEXT_START}; commit",
+        let held = format!(
+            "'{}', '{}', {}",
             claim.job_id(),
             claim.claimed_by(),
-            claim.run_time().as_millis().unwrap_or(0),
+            claim.run_time().as_millis().unwrap_or(0)
         );
+        let completion = match claim.output().get() {
+            None => format!("tailcar_complete_or_fail({held})"),
+            Some(output) => format!(
+                "tailcar_complete_with({held}, pg_catalog.convert_from(pg_catalog.decode('{}', 'hex'), 'UTF8')::jsonb)",
+                hex::encode(output.json())
+            ),
+        };
+        let ending =
+            format!("-- transaction::chain\nselect tailcar_outbox.{completion}, {NEXT_START}; commit");
         let message = open.chain(&ending, &self.beginning_with(""));
         match message.fetch_all(open.tx()).fault_point("transaction::chain").await {
-            Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(CLAIM_LOST) => {
-                Err(Unfinished::Lost)
-            }
             Err(error) if is_locked(&error) => Err(Unfinished::blocked(error)),
-            rows => {
-                open.server_start = next_start(&rows?);
+            Err(error) => Err(finish::unfinished(claim, error)),
+            Ok(rows) => {
+                open.server_start = next_start(&rows);
                 Ok(())
             }
         }

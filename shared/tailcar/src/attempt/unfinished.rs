@@ -64,7 +64,7 @@ pub enum Unrunnable {
     /// The process has no handler that may run the job.
     #[error("{0}")]
     NoHandler(String),
-    /// The handler cannot read the job's payload.
+    /// The handler cannot read the job's payload or its checkpoint.
     #[error("{0}")]
     BadPayload(String),
 }

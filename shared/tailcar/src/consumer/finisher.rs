@@ -20,7 +20,7 @@ use tracing::info;
 
 use super::tally::Tally;
 use crate::attempt::deadline::Deadline;
-use crate::attempt::finish::{Step, record};
+use crate::attempt::finish::{Finish, record};
 use crate::attempt::host::Host;
 use crate::attempt::session::Open;
 use crate::attempt::transaction::{Aborted, SHARED_TIME_MAX, Transaction};
@@ -247,7 +247,7 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
 
     async fn in_one_statement(&self, jobs: Vec<Ready<'d>>) {
         let claims: Vec<_> = jobs.iter().map(|ready| &ready.attempt.claim).collect();
-        let Ok(done) = Step::Complete.once(self.host.db(), self.deadline, &claims).await else {
+        let Ok(done) = Finish::Complete.once(self.host.db(), self.deadline, &claims).await else {
             self.count_fallback(jobs.len());
             return jobs.into_iter().for_each(|ready| drop(self.aside.unbounded_send(ready)));
         };

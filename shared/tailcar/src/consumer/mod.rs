@@ -17,7 +17,8 @@
 //! | is due later, is paused, or finds no time to start | its outbox event is set back to NEW for a later message, and this message is deleted |
 //! | does not exist | the message stays, until SQS moves it to the dead-letter queue |
 //!
-//! A job that has failed and will be retried is treated like any job that is due at the time of its retry.
+//! A job that has failed and will be retried is treated like any job that is due at the time of its retry. One that has committed
+//! a step is claimed again while there is time (`steps`).
 //!
 //! An [`Engine`] lives as long as its process, and makes a `batch` for each invocation. The batch reads the messages
 //! (`delivery`), and claims the jobs that the `rule` lets start. A `round` prepares those, and hands them to the `finisher` for
@@ -35,6 +36,7 @@ mod sandbox;
 mod settings;
 mod short_pause;
 pub(crate) mod start_failure;
+mod steps;
 mod tally;
 mod unclaimed;
 mod unrecorded;

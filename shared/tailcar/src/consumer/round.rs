@@ -37,7 +37,7 @@ pub(super) struct Round<'b, 'd> {
 impl<'b, 'd> Round<'b, 'd> {
     /// Runs the jobs. If an attempt ends without success, its job is released for a retry at once, and not at the round's end.
     /// The result leaves out the jobs that found no time to start, which are added to the batch's `unstarted`, and those that
-    /// are added to its `put_back`.
+    /// are added to its `put_back` or `stepped`.
     pub(super) async fn run(batch: &'b Batch<'d>, jobs: Vec<(&'d Delivery, ClaimedJob)>) -> Vec<Decided<'d>> {
         let round = &Self { batch, claimed_at: Instant::now(), is_single: jobs.len() == 1 };
         let deliveries: HashMap<_, _> =
@@ -163,6 +163,10 @@ impl<'b, 'd> Round<'b, 'd> {
         }
         let outcome = attempt.end(batch, done).await;
         batch.tally.count(outcome.label());
+        if matches!(outcome, Outcome::Done) && attempt.claim.output().is_step() {
+            batch.progress().stepped.push((delivery, Instant::now()));
+            return None;
+        }
         let action = outcome.action(delivery.receives);
         if is_unstarted && action != MessageAction::Delete {
             batch.progress().unstarted.push(delivery);

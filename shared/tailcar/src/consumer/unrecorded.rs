@@ -10,7 +10,7 @@ use sqlx::PgPool;
 
 use crate::Error;
 use crate::attempt::claim::Claim;
-use crate::attempt::finish::Step;
+use crate::attempt::finish::Finish;
 use crate::job::error::is_locked;
 
 const TRY_TIME: Duration = Duration::from_secs(5);
@@ -30,7 +30,7 @@ impl Unrecorded {
         // claim their jobs again.
         let claims = self.claims().clone();
         for claim in claims {
-            match Step::Complete.within(db, &[&claim], TRY_TIME).await {
+            match Finish::Complete.within(db, &[&claim], TRY_TIME).await {
                 Err(Error::Database(error)) if is_locked(&error) => {}
                 Err(error) if error.is_transient() => return Err(error),
                 _ => self.claims().retain(|other| *other != claim),

@@ -15,6 +15,7 @@ use std::marker::PhantomData;
 use serde::de::DeserializeOwned;
 use sqlx::PgConnection;
 
+use super::output::{Outputs, Yields, keep, with_output};
 use super::{ExternalHandler, Failure, Handler, Job};
 use crate::job::{JobType, Payload};
 use crate::process::Failed;
@@ -42,11 +43,13 @@ use crate::process::Failed;
 /// `run` takes a `Job<P>` or a `&Job<P>`. It is cloned for each job, so put whatever is expensive to clone into an `Arc`. Any
 /// error is a transient failure, unless it carries a [`Failure`]. A closure that uses `?` has to name its error type, as in
 /// `async move |job: Job<Welcome>| -> Result<(), tailcar::Failed> { … }`.
+///
+/// Instead of `()` it may return its type's [result](crate::Returns), or a [`Step`](crate::Step).
 #[expect(clippy::implied_bounds_in_impls, reason = "the repeated bound improves the compiler's errors")]
-pub fn external<P: Payload, Form>(
-    run: impl TakesJob<P, Form> + ExternalClosure<P, Form>,
+pub fn external<P: Payload + Yields<T, Kind>, Form, T, Kind>(
+    run: impl TakesJob<P, Form> + ExternalClosure<P, Form, T>,
 ) -> impl Handler<Payload = P> {
-    External(run, PhantomData)
+    External::<_, P, Form, T, Kind>(run, PhantomData)
 }
 
 /// Makes a handler that only writes rows. The rows are committed together with the job's completion, so they are written
@@ -68,12 +71,12 @@ pub fn external<P: Payload, Form>(
 /// });
 /// ```
 ///
-/// The closure's state and errors are treated as by [`external`], and the rules of [`Handler::apply`] hold.
+/// The closure's state, result and errors are treated as by [`external`], and the rules of [`Handler::apply`] hold.
 #[expect(clippy::implied_bounds_in_impls, reason = "the repeated bound improves the compiler's errors")]
-pub fn transaction<P: Payload, Form>(
-    apply: impl TakesConnectionAndJob<P, Form> + TransactionClosure<P, Form>,
+pub fn transaction<P: Payload + Yields<T, Kind>, Form, T, Kind>(
+    apply: impl TakesConnectionAndJob<P, Form> + TransactionClosure<P, Form, T>,
 ) -> impl Handler<Payload = P> {
-    InTransaction(apply, PhantomData)
+    with_output::<_, T, Kind>(InTransaction(apply, PhantomData))
 }
 
 /// Marks a closure that takes a `Job`. Without this marker and `ByReference` as a type parameter, the blanket implementations for
@@ -138,25 +141,25 @@ impl<P, F: for<'a> Call<(&'a mut PgConnection, &'a Job<P>)>> TakesConnectionAndJ
     note = "use `external` to register a handler that takes only the job",
     note = "captured values must be `Clone + Send + Sync`: wrap them in an `Arc`"
 )]
-pub trait TransactionClosure<P, Form>: TakesConnectionAndJob<P, Form> + Send + Sync {
+pub trait TransactionClosure<P, Form, T = ()>: TakesConnectionAndJob<P, Form> + Send + Sync {
     #[doc(hidden)]
-    fn apply(&self, tx: &mut PgConnection, job: &Job<P>) -> impl Future<Output = Result<(), Failure>> + Send;
+    fn apply(&self, tx: &mut PgConnection, job: &Job<P>) -> impl Future<Output = Result<T, Failure>> + Send;
 }
 
-impl<P: DeserializeOwned + Send + Sync, F> TransactionClosure<P, ByValue> for F
+impl<P: DeserializeOwned + Send + Sync, F, T> TransactionClosure<P, ByValue, T> for F
 where
-    F: for<'a> Call<(&'a mut PgConnection, Job<P>), Future: Run> + Shareable,
+    F: for<'a> Call<(&'a mut PgConnection, Job<P>), Future: Run<T>> + Shareable,
 {
-    async fn apply(&self, tx: &mut PgConnection, job: &Job<P>) -> Result<(), Failure> {
+    async fn apply(&self, tx: &mut PgConnection, job: &Job<P>) -> Result<T, Failure> {
         self.clone().call((tx, job.read_again()?)).outcome().await
     }
 }
 
-impl<P: Sync, F> TransactionClosure<P, ByReference> for F
+impl<P: Sync, F, T> TransactionClosure<P, ByReference, T> for F
 where
-    F: for<'a> Call<(&'a mut PgConnection, &'a Job<P>), Future: Run> + Shareable,
+    F: for<'a> Call<(&'a mut PgConnection, &'a Job<P>), Future: Run<T>> + Shareable,
 {
-    async fn apply(&self, tx: &mut PgConnection, job: &Job<P>) -> Result<(), Failure> {
+    async fn apply(&self, tx: &mut PgConnection, job: &Job<P>) -> Result<T, Failure> {
         self.clone().call((tx, job)).outcome().await
     }
 }
@@ -182,7 +185,7 @@ impl<R: Future<Output: HandlerResult<T>> + Send, T> Run<T> for R {
 /// What a handler's closure returns. Its error may be of any type that converts to `Failed`.
 #[diagnostic::on_unimplemented(
     message = "a handler cannot return `{Self}`",
-    note = "it must return `Result<{T}, E>` with an error that is `Send + Sync` and implements `std::error::Error`, or with `tailcar::Failed` or `anyhow::Error`"
+    note = "it must return a `Result` with an error that is `Send + Sync` and implements `std::error::Error`, or with `tailcar::Failed` or `anyhow::Error`"
 )]
 pub trait HandlerResult<T> {
     fn into_result(self) -> Result<T, Failure>;
@@ -227,23 +230,31 @@ impl<F: FnOnce(A, B, C) -> R, A, B, C, R> Call<(A, B, C)> for F {
     }
 }
 
-struct External<F, P, Form>(F, PhantomData<fn(P, Form)>);
+struct External<F, P, Form, T, Kind>(F, PhantomData<fn(P, Form, T, Kind)>);
 
-impl<F: ExternalClosure<P, Form>, P: Payload, Form> ExternalHandler for External<F, P, Form> {
+impl<F, P, Form, T, Kind> ExternalHandler for External<F, P, Form, T, Kind>
+where
+    F: ExternalClosure<P, Form, T>,
+    P: Payload + Yields<T, Kind>,
+{
     type Payload = P;
 
     fn job_type(&self) -> JobType {
         P::TYPE
     }
 
-    fn run(&self, job: &Job<P>) -> impl Future<Output = Result<(), Failure>> + Send {
-        self.0.run(job)
+    fn outputs(&self) -> Outputs {
+        P::OUTPUTS
+    }
+
+    async fn run(&self, job: &Job<P>) -> Result<(), Failure> {
+        keep(job, &self.0.run(job).await?)
     }
 }
 
 struct InTransaction<F, P, Form>(F, PhantomData<fn(P, Form)>);
 
-impl<F: TransactionClosure<P, Form>, P: Payload, Form> Handler for InTransaction<F, P, Form> {
+impl<F: TransactionClosure<P, Form, T>, P: Payload, Form, T> Handler<T> for InTransaction<F, P, Form> {
     type Payload = P;
     type Prepared = ();
 
@@ -264,7 +275,7 @@ impl<F: TransactionClosure<P, Form>, P: Payload, Form> Handler for InTransaction
         tx: &mut PgConnection,
         job: &Job<P>,
         (): (),
-    ) -> impl Future<Output = Result<(), Failure>> + Send {
+    ) -> impl Future<Output = Result<T, Failure>> + Send {
         self.0.apply(tx, job)
     }
 }

@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use sqlx::PgConnection;
 
 use super::hook::MakeHook;
+use super::output::Outputs;
 use super::{Failure, FinishMode, Handler, Job};
 use crate::attempt::claim::ClaimedJob;
 use crate::attempt::unfinished::Unrunnable;
@@ -78,6 +79,8 @@ pub trait AnyHandler: Send + Sync {
 
     fn has_transaction(&self) -> bool;
 
+    fn outputs(&self) -> Outputs;
+
     /// Reads the payload and runs the handler's `prepare`. The returned effects hold an `Arc` of the handler, so that another
     /// task can apply them.
     fn prepare<'h>(
@@ -101,6 +104,10 @@ impl<H: Handler> AnyHandler for H {
         self.finish_mode() != FinishMode::NO_WRITES
     }
 
+    fn outputs(&self) -> Outputs {
+        Handler::outputs(self)
+    }
+
     fn prepare<'h>(
         self: Arc<Self>,
         claimed: ClaimedJob,
@@ -109,11 +116,10 @@ impl<H: Handler> AnyHandler for H {
         Self: 'h,
     {
         Box::pin(async {
-            let job_type = Handler::job_type(&*self);
-            let is_own_type = claimed.job_type == job_type.name;
-            let job = match Job::read(&job_type, claimed) {
+            let is_own_type = claimed.job_type == Handler::job_type(&*self).name;
+            let job = match Job::read_for(&*self, claimed) {
                 Err(unreadable) if is_own_type => Err(Unrunnable::BadPayload(unreadable.to_string()))?,
-                read => read?.finished_in(self.finish_mode()),
+                read => read?,
             };
             let prepared = Handler::prepare(&*self, &job).await?;
             Ok(Box::new(Prepared { handler: self, job, prepared }) as Box<dyn Effects>)

@@ -3,6 +3,7 @@
 use serde::de::DeserializeOwned;
 use sqlx::PgConnection;
 
+use super::output::Outputs;
 use super::{Failure, FinishMode, Handler, Job};
 use crate::job::JobType;
 
@@ -46,6 +47,12 @@ pub trait ExternalHandler: Send + Sync {
     /// See [`Handler::job_type`].
     fn job_type(&self) -> JobType;
 
+    /// See `Handler::outputs`.
+    #[doc(hidden)]
+    fn outputs(&self) -> Outputs {
+        Outputs::NONE
+    }
+
     /// Does the work. It runs **at least once** for each job, so send [`Job::id`] as the idempotency key.
     ///
     /// The rules of [`Handler::prepare`] apply. If the job was made for a window (a minute of input data that may be corrected),
@@ -64,6 +71,10 @@ impl<E: ExternalHandler> Handler for E {
 
     fn finish_mode(&self) -> FinishMode {
         FinishMode::NO_WRITES
+    }
+
+    fn outputs(&self) -> Outputs {
+        ExternalHandler::outputs(self)
     }
 
     async fn prepare(&self, job: &Job<E::Payload>) -> Result<(), Failure> {

@@ -3,12 +3,14 @@
 use chrono::{DateTime, Utc};
 use serde::de::DeserializeOwned;
 
+use super::Handler;
 use super::failure::Failure;
 use super::mode::FinishMode;
+use super::output::{Outputs, Yields};
 use super::stop::StopSignal;
 use crate::attempt::claim::ClaimedJob;
 use crate::attempt::delegation::Delegation;
-use crate::job::{Death, JobId, JobType, Part, Statement, WindowRef, payload, tick};
+use crate::job::{Death, JobId, JobType, Part, PartCounts, Statement, Steps, WindowRef, payload, tick};
 
 /// A claimed job with its payload.
 ///
@@ -22,6 +24,28 @@ pub struct Job<P> {
     /// Whether the job is completed in the transaction of its handler's `apply`. If so, `finish_statement`, with which a handler
     /// would complete the job in a transaction of its own, is refused.
     has_apply: bool,
+    /// What the job's handler returns. It is `None` in a test that calls a handler's function directly.
+    returns: Option<Returned>,
+}
+
+/// The kinds of value that a handler returns, as far as they decide which finish statement it may take.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Returned {
+    Nothing,
+    Result,
+    Step,
+}
+
+impl From<Outputs> for Returned {
+    fn from(outputs: Outputs) -> Self {
+        if outputs.has_steps() {
+            Self::Step
+        } else if outputs.is_none() {
+            Self::Nothing
+        } else {
+            Self::Result
+        }
+    }
 }
 
 impl<P: DeserializeOwned> Job<P> {
@@ -42,17 +66,29 @@ impl<P: DeserializeOwned> Job<P> {
                 format!("the payload does not match the job type {name}: {error}"),
             )
         })?;
-        Ok(Self { payload, claimed, has_apply: false })
+        Ok(Self { payload, claimed, has_apply: false, returns: None })
     }
 
-    pub(crate) fn finished_in(self, mode: FinishMode) -> Self {
-        Self { has_apply: mode != FinishMode::NO_WRITES, ..self }
+    /// Like [`read`](Self::read), but also fails if `handler` cannot read the job's checkpoint. It is public only for the test kit.
+    #[doc(hidden)]
+    pub fn read_for(handler: &impl Handler<Payload = P>, claimed: ClaimedJob) -> Result<Self, Failure> {
+        let (job, outputs) = (Self::read(&handler.job_type(), claimed)?, handler.outputs());
+        if let Some(checkpoint) = &job.claimed.checkpoint {
+            outputs
+                .check(job.job_type(), checkpoint)
+                .map_err(|why| Failure::permanent("BAD_PAYLOAD", why))?;
+        }
+        Ok(Self {
+            has_apply: handler.finish_mode() != FinishMode::NO_WRITES,
+            returns: Some(outputs.into()),
+            ..job
+        })
     }
 
     /// Returns a copy of the job. It parses the payload again, because a payload need not be `Clone`.
     pub(crate) fn read_again(&self) -> Result<Self, Failure> {
         let payload = payload::read(&self.claimed.payload).map_err(Failure::transient)?;
-        Ok(Self { payload, claimed: self.claimed.clone(), has_apply: self.has_apply })
+        Ok(Self { payload, claimed: self.claimed.clone(), has_apply: self.has_apply, returns: self.returns })
     }
 }
 
@@ -60,15 +96,53 @@ impl Job<serde_json::Value> {
     /// Makes the job that a tracing or error-reporting `Hook` sees, with its payload as plain JSON. `has_apply` is set so that
     /// `finish_statement` fails, because a hook must not be able to complete the job.
     pub(super) fn untyped(claimed: ClaimedJob) -> Self {
-        Self { payload: payload::read(&claimed.payload).unwrap_or_default(), claimed, has_apply: true }
+        Self {
+            payload: payload::read(&claimed.payload).unwrap_or_default(),
+            claimed,
+            has_apply: true,
+            returns: None,
+        }
+    }
+}
+
+impl<P: Steps> Job<P> {
+    /// Returns the checkpoint that the job's last step has committed, or `None` in its first step.
+    #[expect(clippy::missing_panics_doc, reason = "no handler gets a job whose checkpoint it cannot read")]
+    pub fn checkpoint(&self) -> Option<P::Checkpoint> {
+        let text = self.claimed.checkpoint.as_deref()?;
+        Some(payload::read(text).expect("the checkpoint was read before the handler started"))
     }
 }
 
 impl<P> Job<P> {
     /// Returns the job's id, which is the same in every delivery and attempt, and also when an operator runs a dead job again.
-    /// Use it as the idempotency key of effects outside the database.
+    /// Use it as the idempotency key of effects outside the database, unless the job has [steps](Self::idempotency_key).
     pub fn id(&self) -> &JobId {
         self.claimed.claim.job_id()
+    }
+
+    /// Returns a key for effects outside the database, which is the same in every attempt of a step and differs between steps. In
+    /// the first step, and in a job without steps, it is the job's id.
+    pub fn idempotency_key(&self) -> String {
+        match self.step() {
+            0 => self.id().to_string(),
+            step => format!("{}-{step}", self.id()),
+        }
+    }
+
+    /// Returns how many steps the job has committed, so 0 in its first step.
+    pub fn step(&self) -> u32 {
+        self.claimed.step
+    }
+
+    /// Returns how the job's [parts](crate::JobRequest::parts) have ended. All counts are zero if it has none.
+    pub fn parts(&self) -> PartCounts {
+        self.claimed.parts.unwrap_or_default()
+    }
+
+    /// Returns the id of the job's parent, if it is a part. Its handler can pass that to [`add_parts`](crate::add_parts).
+    pub fn parent_id(&self) -> Option<&JobId> {
+        self.claimed.parent_id.as_ref()
     }
 
     /// Returns the name of the job's [`JobType`].
@@ -77,7 +151,7 @@ impl<P> Job<P> {
     }
 
     /// Returns the number of this attempt, from 1. Runs that use no attempt, such as those that end in `Failure::Later`, are not
-    /// counted. The count starts again if an operator revives the job (a redrive).
+    /// counted. The count starts again with each step, and if an operator revives the job (a redrive).
     pub fn attempt(&self) -> i32 {
         self.claimed.claim.attempt_count()
     }
@@ -172,7 +246,8 @@ impl<P> Job<P> {
     /// }
     /// ```
     ///
-    /// Return an error when you stop early, since `Ok` would complete the job. If the worker is shutting down, a transient error
+    /// When you stop early, return [`Step::Continue`](crate::Step::Continue) or an error, since the job cannot be completed then.
+    /// If the worker is shutting down, a transient error
     /// normally uses up no attempt. The exceptions are the same as for a lock timeout (see [`Failure::Transient`]).
     pub fn stop_signal(&self) -> StopSignal {
         self.claimed.claim.stop().signal()
@@ -201,13 +276,40 @@ impl<P> Job<P> {
     /// # Errors
     ///
     /// Fails if the handler is not external. The job of any other handler is completed in the transaction that Tailcar gives it.
+    /// It also fails if the handler returns a result or a `Step`, which needs [`finish_statement_with`](Self::finish_statement_with).
     pub fn finish_statement(&self) -> Result<Statement, Failure> {
+        self.check_finish(Returned::Nothing)?;
+        Ok(Delegation::take(&self.claimed.claim))
+    }
+
+    /// Like [`finish_statement`](Self::finish_statement), for a handler that returns a [result](crate::Returns) or a
+    /// [`Step`](crate::Step). The statement stores `returned`. Return that same value after your commit.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the handler is not external, if it returns another kind of value, or if `returned` cannot be stored.
+    pub fn finish_statement_with<T, Kind>(&self, returned: &T) -> Result<Statement, Failure>
+    where
+        P: Yields<T, Kind>,
+    {
+        self.check_finish(P::OUTPUTS.into())?;
+        let claim = &self.claimed.claim;
+        Ok(P::output(returned)?
+            .map_or_else(|| Delegation::take(claim), |output| Delegation::take_with(claim, &output)))
+    }
+
+    fn check_finish(&self, stored: Returned) -> Result<(), Failure> {
         if self.has_apply {
             return Err(Failure::transient(
                 "only an external handler can take the finish statement: a transaction handler's job is completed in the \
                  transaction passed to it",
             ));
         }
-        Ok(Delegation::take(&self.claimed.claim))
+        if self.returns.is_some_and(|returned| returned != stored) {
+            return Err(Failure::transient(
+                "the finish statement must store what the handler returns: pass that value to `finish_statement_with`",
+            ));
+        }
+        Ok(())
     }
 }

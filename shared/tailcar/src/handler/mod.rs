@@ -1,7 +1,8 @@
 //! The types with which users write handlers.
 //!
 //! Every handler is a [`Handler`], which gets a [`Job`] and may return a [`Failure`]. `external`, `closure` and
-//! `two_steps` build a `Handler` from simpler forms, and `dispatch` erases its types for the code that runs attempts. An attempt
+//! `two_steps` build a `Handler` from simpler forms, and `dispatch` erases its types for the code that runs attempts. `output`
+//! has what a handler may return. An attempt
 //! takes the steps below. "Window locked" applies only to a job that was made for a minute of correctable input data (see
 //! `job::window`).
 //!
@@ -19,6 +20,7 @@ mod failure;
 pub(crate) mod hook;
 mod job;
 pub(crate) mod mode;
+pub(crate) mod output;
 mod start;
 pub(crate) mod stop;
 mod two_steps;
@@ -35,6 +37,8 @@ pub use self::failure::Failure;
 pub use self::hook::Hook;
 pub use self::job::Job;
 pub use self::mode::{FinishMode, Isolation};
+use self::output::Outputs;
+pub use self::output::{Step, with_output};
 pub use self::start::Start;
 pub use self::stop::StopSignal;
 pub use self::two_steps::prepare_and_apply;
@@ -91,6 +95,8 @@ use crate::job::JobType;
 ///
 /// Each job has a transaction of its own, unless its handler chooses another [`FinishMode`].
 ///
+/// `T` is what `apply` returns. For a [result](crate::Returns) or a [`Step`], name it, and pass the handler to [`with_output`].
+///
 /// To make an outside effect idempotent, send [`Job::id`] as the idempotency key: it is the same in every delivery, attempt and
 /// redrive of the job. If the receiver accepts no such key, the effect is repeated whenever an attempt fails, crashes or loses
 /// its claim between the effect and the commit. A row that `apply` writes cannot prevent that, but it can tell the `prepare` of
@@ -98,9 +104,10 @@ use crate::job::JobType;
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a `Handler`",
     note = "add a closure or a function with `.external(…)`, or with `.transaction(…)` if it takes a connection",
-    note = "`tailcar::external(…)` and `tailcar::transaction(…)` turn it into a `Handler`, for example in a test"
+    note = "`tailcar::external(…)` and `tailcar::transaction(…)` turn it into a `Handler`, for example in a test",
+    note = "if its `apply` returns a result or a `Step`, wrap it in `tailcar::with_output(…)`"
 )]
-pub trait Handler: Send + Sync {
+pub trait Handler<T = ()>: Send + Sync {
     /// The type of the job's payload. A job whose payload cannot be read waits about an hour for a release that can read it,
     /// and then becomes DEAD(`BAD_PAYLOAD`). In a test or a local run it dies without waiting. `serde_json::Value` accepts
     /// everything.
@@ -130,6 +137,12 @@ pub trait Handler: Send + Sync {
         true
     }
 
+    /// Whether the handler stores a result, and which checkpoints it can read.
+    #[doc(hidden)]
+    fn outputs(&self) -> Outputs {
+        Outputs::NONE
+    }
+
     /// Does the slow work, such as HTTP calls or reading from S3. Tailcar holds no transaction and no connection for the job
     /// meanwhile.
     ///
@@ -150,5 +163,5 @@ pub trait Handler: Send + Sync {
         tx: &mut PgConnection,
         job: &Job<Self::Payload>,
         prepared: Self::Prepared,
-    ) -> impl Future<Output = Result<(), Failure>> + Send;
+    ) -> impl Future<Output = Result<T, Failure>> + Send;
 }

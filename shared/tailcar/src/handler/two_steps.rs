@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use sqlx::PgConnection;
 
 use super::closure::{ByReference, ByValue, Call, ExternalClosure, Run, Shareable, TakesJob};
+use super::output::{Yields, with_output};
 use super::{Failure, Handler, Job};
 use crate::job::{JobType, Payload};
 
@@ -36,13 +37,21 @@ use crate::job::{JobType, Payload};
 /// `prepare` runs outside any transaction, and `apply` gets its result in the transaction that completes the job. The result must
 /// be [`Clone`], because after a deadlock or a lost connection `apply` runs again without another call.
 ///
-/// State and errors are treated as by [`external`](super::external()), and the rules of [`Handler::apply`] hold.
+/// State and errors are treated as by [`external`](super::external()), and the rules of [`Handler::apply`] hold. It is
+/// `apply` that returns the job's [result](crate::Returns) or a [`Step`](crate::Step).
 #[expect(clippy::implied_bounds_in_impls, reason = "the repeated bound improves the compiler's errors")]
-pub fn prepare_and_apply<P: Payload, T: Clone + Send + Sync, PrepareForm, ApplyForm>(
+pub fn prepare_and_apply<
+    P: Payload + Yields<R, Kind>,
+    T: Clone + Send + Sync,
+    PrepareForm,
+    ApplyForm,
+    R,
+    Kind,
+>(
     prepare: impl TakesJob<P, PrepareForm> + ExternalClosure<P, PrepareForm, T>,
-    apply: impl TakesPrepared<P, ApplyForm, T> + ApplyClosure<P, ApplyForm, T>,
+    apply: impl TakesPrepared<P, ApplyForm, T> + ApplyClosure<P, ApplyForm, T, R>,
 ) -> impl Handler<Payload = P> {
-    TwoSteps { prepare, apply, types: PhantomData }
+    with_output::<_, R, Kind>(TwoSteps { prepare, apply, types: PhantomData })
 }
 
 /// A closure or a function whose arguments are a connection, a job and a `T`.
@@ -60,29 +69,29 @@ impl<P, T, F: for<'a> Call<(&'a mut PgConnection, &'a Job<P>, T)>> TakesPrepared
     note = "its last argument is what the first step returns",
     note = "captured values must be `Clone + Send + Sync`: wrap them in an `Arc`"
 )]
-pub trait ApplyClosure<P, Form, T>: TakesPrepared<P, Form, T> + Send + Sync {
+pub trait ApplyClosure<P, Form, T, R>: TakesPrepared<P, Form, T> + Send + Sync {
     fn apply(
         &self,
         tx: &mut PgConnection,
         job: &Job<P>,
         prepared: T,
-    ) -> impl Future<Output = Result<(), Failure>> + Send;
+    ) -> impl Future<Output = Result<R, Failure>> + Send;
 }
 
-impl<P: DeserializeOwned + Send + Sync, T: Send, F> ApplyClosure<P, ByValue, T> for F
+impl<P: DeserializeOwned + Send + Sync, T: Send, F, R> ApplyClosure<P, ByValue, T, R> for F
 where
-    F: for<'a> Call<(&'a mut PgConnection, Job<P>, T), Future: Run> + Shareable,
+    F: for<'a> Call<(&'a mut PgConnection, Job<P>, T), Future: Run<R>> + Shareable,
 {
-    async fn apply(&self, tx: &mut PgConnection, job: &Job<P>, prepared: T) -> Result<(), Failure> {
+    async fn apply(&self, tx: &mut PgConnection, job: &Job<P>, prepared: T) -> Result<R, Failure> {
         self.clone().call((tx, job.read_again()?, prepared)).outcome().await
     }
 }
 
-impl<P: Sync, T: Send, F> ApplyClosure<P, ByReference, T> for F
+impl<P: Sync, T: Send, F, R> ApplyClosure<P, ByReference, T, R> for F
 where
-    F: for<'a> Call<(&'a mut PgConnection, &'a Job<P>, T), Future: Run> + Shareable,
+    F: for<'a> Call<(&'a mut PgConnection, &'a Job<P>, T), Future: Run<R>> + Shareable,
 {
-    async fn apply(&self, tx: &mut PgConnection, job: &Job<P>, prepared: T) -> Result<(), Failure> {
+    async fn apply(&self, tx: &mut PgConnection, job: &Job<P>, prepared: T) -> Result<R, Failure> {
         self.clone().call((tx, job, prepared)).outcome().await
     }
 }
@@ -93,10 +102,10 @@ struct TwoSteps<F, G, P, T, PrepareForm, ApplyForm> {
     types: PhantomData<fn(P, T, PrepareForm, ApplyForm)>,
 }
 
-impl<F, G, P, T, PrepareForm, ApplyForm> Handler for TwoSteps<F, G, P, T, PrepareForm, ApplyForm>
+impl<F, G, P, T, PrepareForm, ApplyForm, R> Handler<R> for TwoSteps<F, G, P, T, PrepareForm, ApplyForm>
 where
     F: ExternalClosure<P, PrepareForm, T>,
-    G: ApplyClosure<P, ApplyForm, T>,
+    G: ApplyClosure<P, ApplyForm, T, R>,
     P: Payload,
     T: Clone + Send + Sync,
 {
@@ -116,7 +125,7 @@ where
         tx: &mut PgConnection,
         job: &Job<P>,
         prepared: T,
-    ) -> impl Future<Output = Result<(), Failure>> + Send {
+    ) -> impl Future<Output = Result<R, Failure>> + Send {
         self.apply.apply(tx, job, prepared)
     }
 }

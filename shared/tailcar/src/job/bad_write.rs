@@ -15,8 +15,15 @@ const BAD_PAYLOAD: &str = "BAD_PAYLOAD";
 const BAD_EVENT: &str = "BAD_EVENT";
 
 /// The prefixes of the names of the SQL functions that write jobs or their schedules.
-const JOB_WRITERS: [&str; 5] =
-    ["tailcar_enqueue", "tailcar_try_enqueue", "tailcar_write_", "tailcar_payload_", "tailcar_set_schedule"];
+const JOB_WRITERS: [&str; 7] = [
+    "tailcar_insert_parts",
+    "tailcar_add_parts",
+    "tailcar_enqueue",
+    "tailcar_try_enqueue",
+    "tailcar_write_",
+    "tailcar_payload_",
+    "tailcar_set_schedule",
+];
 
 thread_local! {
     /// The `dead_reason` that a job should get for the last [`Error`] whose `source` was called on this thread, if that error is
@@ -39,7 +46,7 @@ pub(crate) fn dead_reason(error: &(dyn std::error::Error + 'static)) -> Option<&
 pub(super) fn record_asked(error: &Error) {
     LAST_ASKED.set(match error {
         Error::Conflict(_) => Some(JOB_CONFLICT),
-        Error::Payload(_) | Error::Schedule(_) => Some(BAD_PAYLOAD),
+        Error::Payload(_) | Error::Parts(_) | Error::Schedule(_) => Some(BAD_PAYLOAD),
         Error::Event(_) => Some(BAD_EVENT),
         _ => None,
     });

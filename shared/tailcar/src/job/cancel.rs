@@ -36,6 +36,8 @@ impl Cancellation {
 
 /// Cancels a job, provided that `tx` commits. If the job is being completed at the same time, only the first of the two succeeds.
 ///
+/// A parent is cancelled together with its parts. The steps that a job has committed stay committed.
+///
 /// The job keeps its key, so enqueuing that key again is a conflict; [`reschedule`](super::reschedule()) brings the job back.
 /// [`Payload::cancel`](super::Payload::cancel) finds the job by its key instead of its id.
 ///

@@ -32,6 +32,10 @@ pub enum Difference {
     Time,
     /// Your service has cancelled the job. An operator's cancellation causes no conflict.
     Cancelled,
+    /// The request has parts, but the job is not a parent.
+    Parts,
+    /// The request is for a part, but the job is a part of another parent, or of none.
+    Parent,
 }
 
 impl fmt::Display for Conflict {
@@ -43,6 +47,10 @@ impl fmt::Display for Conflict {
             Difference::Destination => ("already exists with another destination", NEW_KEY),
             Difference::Window => ("already exists with another window", NEW_KEY),
             Difference::Group => ("already exists with another group", NEW_KEY),
+            Difference::Parts => ("already exists without parts", "use another key"),
+            Difference::Parent => {
+                ("already exists, but not as a part of this parent", "add the parent's key to its key")
+            }
             Difference::Time => (
                 "already exists for another time",
                 "call `reschedule` if it is still waiting, or use another key",
@@ -68,6 +76,8 @@ pub(super) fn parse(outcome: &str) -> Result<Written, sqlx::Error> {
         "GROUP" => Err(Difference::Group),
         "TIME" => Err(Difference::Time),
         "CANCELLED" => Err(Difference::Cancelled),
+        "PARTS" => Err(Difference::Parts),
+        "PARENT" => Err(Difference::Parent),
         _ => return Err(sqlx::Error::Decode(format!("unknown outcome of an enqueue: {outcome}").into())),
     })
 }

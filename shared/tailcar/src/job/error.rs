@@ -30,8 +30,13 @@ pub enum Error {
     /// The job is invalid. That is a bug of the caller, and no statement was sent.
     ///
     /// Either the payload is not a JSON object, is longer than [`PAYLOAD_BYTES_MAX`](crate::job::PAYLOAD_BYTES_MAX) or would not
-    /// reach its handler unchanged, or the job's key or the name of its group is invalid.
+    /// reach its handler unchanged, or the job's key, the name of its group or one of its options for parts is invalid.
     Payload(InvalidJob),
+    /// The database has refused parts, for the reason in the text. Their parent does not exist or no longer waits, they are nested
+    /// too deeply, or it counts dead parts although they run in order. Roll the transaction back.
+    Parts(String),
+    /// A job's stored result does not have the type that it was read as.
+    UnreadableResult(serde_json::Error),
     /// The schedule is invalid, for example because a user has mistyped its cron expression or time zone. Nothing was written, and
     /// the transaction can go on.
     Schedule(InvalidSchedule),
@@ -71,6 +76,8 @@ impl fmt::Display for Error {
             Self::ArtifactReclaimed => f.write_str("the sweeper has reclaimed the artifact"),
             Self::Conflict(conflict) => fmt::Display::fmt(conflict, f),
             Self::Payload(InvalidJob { id, reason }) => write!(f, "cannot enqueue job {id}: {reason}"),
+            Self::Parts(why) => f.write_str(why),
+            Self::UnreadableResult(_) => f.write_str("the job's result does not have the expected type"),
             Self::Schedule(invalid) => f.write_str(&invalid.message),
             Self::Event(_) => f.write_str("cannot publish the event"),
             Self::Migration(_) => f.write_str("failed to apply migrations"),
@@ -99,7 +106,9 @@ impl std::error::Error for Error {
             | Self::NoDatabase(_, source)
             | Self::Logins(source) => Some(source),
             Self::Migration(source) => Some(source),
+            Self::UnreadableResult(source) => Some(source),
             Self::ArtifactReclaimed
+            | Self::Parts(_)
             | Self::Conflict(_)
             | Self::Payload(_)
             | Self::Schedule(_)
@@ -156,6 +165,8 @@ impl Error {
             Self::Conflict(_)
             | Self::Payload(_)
             | Self::Schedule(_)
+            | Self::Parts(_)
+            | Self::UnreadableResult(_)
             | Self::Event(_)
             | Self::Migration(_)
             | Self::SchemaTooOld { .. }

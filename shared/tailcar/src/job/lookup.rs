@@ -13,7 +13,9 @@ words! {
     JobState {
         /// The job is not due yet.
         Scheduled = "scheduled",
-        /// The job is due, and is waiting for its first attempt.
+        /// The job is a parent, and some of its parts have not ended.
+        Waiting = "waiting",
+        /// The job is due, and is waiting for its first attempt, or for that of its next step.
         Queued = "queued",
         /// A consumer or a worker has claimed the job.
         Running = "running",
@@ -23,7 +25,7 @@ words! {
         Succeeded = "succeeded",
         /// The job was given up.
         Dead = "dead",
-        /// The job was cancelled, and none of its handler's rows were committed.
+        /// The job was cancelled, and none of its handler's rows were committed, except those of its earlier steps.
         Cancelled = "cancelled",
     }
 }

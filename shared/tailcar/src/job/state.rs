@@ -11,7 +11,10 @@ words! {
     /// apart.
     #[non_exhaustive]
     JobStatus {
-        /// The job has not been claimed since it was enqueued, rescheduled, or redriven (revived by an operator).
+        /// The job is a parent that waits for its parts. It becomes PENDING when they have all ended.
+        Waiting = "WAITING",
+        /// The job has not been claimed since it was enqueued, rescheduled, or redriven (revived by an operator), or since its
+        /// last step.
         Pending = "PENDING",
         /// A consumer or a worker holds the job until its lease ends. That holder completes it, has it retried, gives it back
         /// without using an attempt, or makes it DEAD. After the lease has ended, anybody may claim the job again.

@@ -13,7 +13,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 ///
 /// The keys of a stored schedule's jobs come from `tailcar_tick_key`. They have the schedule's version as the number, and then a
 /// colon and the schedule's key.
-pub(crate) fn key(tick: DateTime<Utc>, schedule: usize) -> String {
+pub fn key(tick: DateTime<Utc>, schedule: usize) -> String {
     let time = tick.to_rfc3339_opts(SecondsFormat::Secs, true);
     if schedule == 1 { format!("cron:{time}") } else { format!("cron:{time}#{schedule}") }
 }

@@ -3,16 +3,20 @@
 //! That struct implements [`Payload`]. It is turned into a [`JobRequest`], which holds options such as the key and the due time,
 //! and enqueuing the request returns an [`EnqueuedJob`].
 
+use std::time::Duration;
+
 use chrono::{DateTime, Utc};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sqlx::{PgConnection, PgExecutor};
+use sqlx::{PgConnection, PgExecutor, PgPool};
 
+use super::conflict::Written;
+use super::parent::Family;
 use super::payload::{self, Refusal};
 use super::write::{Row, json, write};
 use super::{
     Cancellation, Conflict, Enqueued, Error, Identity, JobId, JobState, JobType, NewJob, Rescheduling,
-    ScheduleChange, StoredSchedule, stored_schedule,
+    ScheduleChange, Status, StoredSchedule, status, stored_schedule,
 };
 
 /// The payload of a job type: the job's arguments, which must serialize to a JSON object of at most 1 MiB. Use a struct with named
@@ -108,6 +112,36 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
         async move { super::job_state(db, &id).await }
     }
 
+    /// Returns the state, progress, result and error of the job of this type with `key`. See [`job_status`](super::job_status).
+    fn status<'c>(
+        db: impl PgExecutor<'c>,
+        key: impl AsRef<str>,
+    ) -> impl Future<Output = Result<Option<Status<Self>>, Error>> + Send {
+        let id = keyed::<Self>(key.as_ref()).job_id();
+        async move { status::read(db, &id).await }
+    }
+
+    /// Like [`status`](Self::status), but first waits at most `limit` for the job to finish. See
+    /// [`wait_for_job`](super::wait_for_job).
+    fn wait_for(
+        db: &PgPool,
+        key: impl AsRef<str>,
+        limit: Duration,
+    ) -> impl Future<Output = Result<Option<Status<Self>>, Error>> + Send {
+        let id = keyed::<Self>(key.as_ref()).job_id();
+        async move { status::wait(db, &id, limit).await }
+    }
+
+    /// Cancels the parts of the parent of this type with `key`, which itself still runs. See
+    /// [`cancel_parts`](super::cancel_parts()).
+    fn cancel_parts(
+        tx: &mut PgConnection,
+        key: impl AsRef<str>,
+    ) -> impl Future<Output = Result<Option<u64>, Error>> + Send {
+        let id = keyed::<Self>(key.as_ref()).job_id();
+        async move { super::cancel_parts(tx, &id).await }
+    }
+
     /// Removes the schedule of this type with `key`, provided that `tx` commits, and returns whether there was one. Its ticks up
     /// to the commit still get their jobs. See [`JobRequest::schedule`].
     fn unschedule(
@@ -144,6 +178,7 @@ pub struct JobRequest {
     job: NewJob,
     unset_fields: Option<serde_json::Value>,
     ignores_conflict: bool,
+    family: Family,
     /// Why the job cannot be enqueued. The builder methods cannot fail, so the error is kept until the job is written.
     refusal: Option<Refusal>,
 }
@@ -156,6 +191,7 @@ impl From<NewJob> for JobRequest {
             job,
             unset_fields: None,
             ignores_conflict: false,
+            family: Family::default(),
             refusal: None,
         }
     }
@@ -214,9 +250,48 @@ impl JobRequest {
     /// job stays as it is, and the result has `is_new: false`.
     ///
     /// Use this when a payload has gained a field, or holds something that differs between calls, such as the time of the
-    /// request.
+    /// request. A part whose conflict is ignored is left out of its parent.
     pub fn ignore_conflict(self) -> Self {
         Self { ignores_conflict: true, ..self }
+    }
+
+    /// Makes the job a parent, which runs once, after all its `parts` have ended. Without any parts it runs at once.
+    ///
+    /// ```
+    /// # use tailcar::{JobType, Payload};
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Summary { import: i64 }
+    /// # impl Payload for Summary { const TYPE: JobType = JobType::new("summary"); }
+    /// # #[derive(serde::Serialize, serde::Deserialize)]
+    /// # struct Chunk { import: i64, number: u32 }
+    /// # impl Payload for Chunk { const TYPE: JobType = JobType::new("chunk"); }
+    /// # async fn start_import(tx: &mut sqlx::PgConnection) -> Result<(), tailcar::Error> {
+    /// let chunks = (0..50).map(|number| Chunk { import: 8, number }.group("acme").size(100));
+    /// Summary { import: 8 }.key("import:8").parts(chunks).enqueue(tx).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// Each call adds to the parts, so they can have different types. A part may have parts itself, up to ten levels of parents.
+    /// If the parent exists already, no parts are written.
+    pub fn parts(mut self, parts: impl IntoIterator<Item: Into<JobRequest>>) -> Self {
+        self.family.parts.get_or_insert_default().extend(parts.into_iter().map(Into::into));
+        self
+    }
+
+    /// Lets a parent run although some of its parts are dead. Otherwise it waits until each of those is redriven or dismissed.
+    ///
+    /// This is refused if the parts run [in order](crate::Limit::in_order), since a dead one would block the others.
+    pub fn count_dead_parts(mut self) -> Self {
+        self.family.counts_dead = true;
+        self
+    }
+
+    /// Says how much a part adds to its parent's [progress](crate::Status::progress), such as its number of rows. The default is 1.
+    ///
+    /// A job that has a size and is not a part is refused.
+    pub fn size(mut self, size: u64) -> Self {
+        self.family.size = Some(size);
+        self
     }
 
     /// Names the tenant that the job belongs to, so that SQS does not let one tenant's backlog delay the jobs of the others.
@@ -238,7 +313,7 @@ impl JobRequest {
     /// # Errors
     ///
     /// [`Error::Conflict`] if the job with this key differs from the request, [`Error::Payload`] if the job is invalid,
-    /// [`Error::SchemaTooOld`] or [`Error::Database`]. Roll the transaction back after any of them.
+    /// [`Error::Parts`], [`Error::SchemaTooOld`] or [`Error::Database`]. Roll the transaction back after any of them.
     pub async fn enqueue(self, tx: &mut PgConnection) -> Result<EnqueuedJob, Error> {
         Ok(enqueue_all(tx, [self]).await?.pop().ok_or(sqlx::Error::RowNotFound)?)
     }
@@ -287,6 +362,9 @@ impl JobRequest {
             ("artifact", artifact.is_some()),
             ("window", window.is_some()),
             ("ignore_conflict", self.ignores_conflict),
+            ("parts", self.family.parts.is_some()),
+            ("count_dead_parts", self.family.counts_dead),
+            ("size", self.family.size.is_some()),
         ];
         if let Some((option, _)) = options.iter().find(|(_, is_set)| *is_set) {
             return Err(stored_schedule::invalid(
@@ -329,12 +407,18 @@ impl JobRequest {
     }
 
     pub(crate) fn row(&self) -> Result<Row<'_>, Error> {
+        self.row_below(0)
+    }
+
+    /// Validates the job, which has at least `ancestors` parents above it.
+    pub(super) fn row_below(&self, ancestors: usize) -> Result<Row<'_>, Error> {
         if let Some(refusal) = &self.refusal {
             return Err(refusal.clone().of_job(self.id()));
         }
         let mut row = Row::new(self.id(), &self.job)?;
         row.has_random_id = self.has_random_id;
         row.unset_fields = self.unset_fields.as_ref();
+        row.family = self.family.fields(&self.id, ancestors, self.ignores_conflict)?;
         Ok(row)
     }
 }
@@ -351,12 +435,16 @@ pub async fn enqueue_all(
 ) -> Result<Vec<EnqueuedJob>, Error> {
     let requests: Vec<JobRequest> = jobs.into_iter().map(Into::into).collect();
     let rows = requests.iter().map(JobRequest::row).collect::<Result<Vec<_>, _>>()?;
-    let outcomes = write(tx, &rows).await?;
-    let enqueued = requests.iter().zip(rows).zip(outcomes).map(|((request, row), outcome)| match outcome {
+    enqueued(&requests, write(tx, &rows).await?)
+}
+
+/// Returns the result of each request, or the first conflict that its request does not ignore.
+pub(super) fn enqueued(requests: &[JobRequest], outcomes: Vec<Written>) -> Result<Vec<EnqueuedJob>, Error> {
+    let enqueued = requests.iter().zip(outcomes).map(|(request, outcome)| match outcome {
         Err(difference) if !request.ignores_conflict => {
-            Err(Error::Conflict(Conflict { id: row.job_id, difference }))
+            Err(Error::Conflict(Conflict { id: request.id(), difference }))
         }
-        _ => Ok(EnqueuedJob { id: row.job_id, is_new: outcome == Ok(Enqueued::Created) }),
+        _ => Ok(EnqueuedJob { id: request.id(), is_new: outcome == Ok(Enqueued::Created) }),
     });
     enqueued.collect()
 }

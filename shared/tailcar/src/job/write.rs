@@ -11,6 +11,7 @@ use sqlx::types::Json;
 
 use super::conflict::{self, Written};
 use super::limit::check_group;
+use super::parent::{self, FamilyFields};
 use super::values::interval;
 use super::{Enqueued, Error, JobId, NewJob, Part, WindowRef, parts, payload, wake};
 use crate::fault::FaultPoint;
@@ -43,6 +44,8 @@ pub(crate) struct Row<'a> {
     /// Only the ticks of a Python schedule have these, and they are always written as JSON.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) unset_fields: Option<&'a serde_json::Value>,
+    #[serde(flatten)]
+    pub(super) family: FamilyFields<'a>,
     /// Whether the id is random. If so, no other writer can be inserting the same job, so it cannot cause a deadlock.
     #[serde(skip)]
     pub(super) has_random_id: bool,
@@ -69,6 +72,7 @@ impl<'a> Row<'a> {
             run_at: job.run_at.map(|time| time.max(DateTime::UNIX_EPOCH)),
             group: job.group.as_deref(),
             unset_fields: None,
+            family: FamilyFields::default(),
             has_random_id: false,
         })
     }
@@ -93,21 +97,26 @@ pub(crate) fn json(rows: &[impl Serialize]) -> Result<String, Error> {
 }
 
 /// Writes `rows`, and returns the outcome of each, in the same order.
-///
-/// It also tells the workers in this process to poll soon. If a job is new, it calls `wake`, which starts the relay (the sender
-/// of outbox events) in deployments where that stops when idle.
 pub(super) async fn write(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Written>, Error> {
     let outcomes = match rows {
         [] => Vec::new(),
+        _ if rows.iter().any(|row| row.family.parts.is_some()) => parent::insert(tx, None, rows).await?,
         [row @ Row { artifact: None, window: None, .. }] => vec![write_one(tx, row).await?],
         _ => write_in_parts(tx, rows).await?,
     };
+    announce(rows, &outcomes).await;
+    Ok(outcomes)
+}
+
+/// Tells the workers in this process to poll soon. If a job is new, it calls `wake`, which starts the relay (the sender of outbox
+/// events) in deployments where that stops when idle.
+#[cfg_attr(not(feature = "worker"), expect(unused_variables, reason = "only a worker takes hints"))]
+pub(super) async fn announce(rows: &[Row<'_>], outcomes: &[Written]) {
     #[cfg(feature = "worker")]
     hint(rows);
     if outcomes.contains(&Ok(Enqueued::Created)) {
         wake().await;
     }
-    Ok(outcomes)
 }
 
 /// Tells this process's workers which destinations are about to get a job that is due at once, so that they poll for it sooner
@@ -119,6 +128,7 @@ pub(super) fn hint(rows: &[Row<'_>]) {
             super::hint::give(same[0].destination);
         }
     }
+    rows.iter().filter_map(|row| row.family.parts.as_deref()).for_each(hint);
 }
 
 async fn write_in_parts(tx: &mut PgConnection, rows: &[Row<'_>]) -> Result<Vec<Written>, Error> {

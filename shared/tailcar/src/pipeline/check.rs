@@ -42,6 +42,9 @@ impl Pipeline {
         {
             return Err(format!("leave_to_workers({name:?}): no job type uses this destination").into());
         }
+        if let Some(name) = self.reserved.keys().find(|name| !known.contains(&name.as_str())) {
+            return Err(format!("reserve({name:?}, …): no job type uses this destination").into());
+        }
         if let Some(name) = self.batch_concurrency.keys().find(|name| !known.contains(&name.as_str())) {
             return Err(
                 format!("{name:?} has a batch concurrency, but no job type uses this destination").into()

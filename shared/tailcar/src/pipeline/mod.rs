@@ -35,6 +35,7 @@ use crate::database::{Declarations, job_types, limits};
 use crate::handler::closure::{TakesConnectionAndJob, TakesJob};
 use crate::handler::dispatch::AnyHandler;
 use crate::handler::hook::MakeHook;
+use crate::handler::output::Yields;
 use crate::handler::{ExternalClosure, Start, TransactionClosure};
 use crate::job::job_type::destinations;
 use crate::job::limit::{Limits, check_group};
@@ -85,6 +86,8 @@ pub struct Pipeline {
     timeouts: BTreeMap<String, Duration>,
     /// The most jobs that one Lambda invocation runs at once, for each destination that declares it.
     batch_concurrency: BTreeMap<String, u32>,
+    /// For how many jobs of a destination a worker keeps capacity free.
+    reserved: BTreeMap<String, usize>,
     failure_jobs: FailureJobs,
     hook: Option<Arc<MakeHook>>,
     /// The errors that the builder methods have found, which `check` reports together. A builder method begins its message with
@@ -110,10 +113,12 @@ impl Pipeline {
     /// error that converts to [`Failed`], as `anyhow`'s and any `std::error::Error + Send + Sync` do. Its future must be `Send`,
     /// and what it captures must be `Clone + Send + Sync`. The traits in the signature only express these rules, so you never
     /// implement or name them. [`external`](crate::external()) has an example.
+    ///
+    /// Instead of `()` it may return its type's [result](crate::Returns), or a [`Step`](crate::Step).
     #[expect(clippy::implied_bounds_in_impls, reason = "the repeated bound improves the compiler's errors")]
-    pub fn external<P: Payload, Form: 'static>(
+    pub fn external<P: Payload + Yields<T, Kind>, Form: 'static, T: 'static, Kind: 'static>(
         self,
-        run: impl TakesJob<P, Form> + ExternalClosure<P, Form> + 'static,
+        run: impl TakesJob<P, Form> + ExternalClosure<P, Form, T> + 'static,
     ) -> Self {
         self.handler(crate::external(run))
     }
@@ -125,9 +130,9 @@ impl Pipeline {
     /// same rules as for [`external`](Self::external).
     /// [`transaction`](crate::transaction()) has an example.
     #[expect(clippy::implied_bounds_in_impls, reason = "the repeated bound improves the compiler's errors")]
-    pub fn transaction<P: Payload, Form: 'static>(
+    pub fn transaction<P: Payload + Yields<T, Kind>, Form: 'static, T: 'static, Kind: 'static>(
         self,
-        apply: impl TakesConnectionAndJob<P, Form> + TransactionClosure<P, Form> + 'static,
+        apply: impl TakesConnectionAndJob<P, Form> + TransactionClosure<P, Form, T> + 'static,
     ) -> Self {
         self.handler(crate::transaction(apply))
     }
@@ -266,6 +271,20 @@ impl Pipeline {
             ));
         }
         self.batch_concurrency.insert(destination.to_owned(), jobs);
+        self
+    }
+
+    /// Makes a worker keep capacity free for `jobs` jobs of an urgent `destination`, however slow the other destinations are.
+    ///
+    /// A worker's destinations share the connections for handlers' transactions. It refuses to start if the reservations would leave
+    /// the others none. On Lambda each destination has a function of its own, and needs no reservation.
+    #[track_caller]
+    pub fn reserve(mut self, destination: &str, jobs: usize) -> Self {
+        if !(1..=1_000).contains(&jobs) {
+            let place = Location::caller();
+            self.mistakes.push(format!("{place}: the jobs reserved for {destination:?} must be between 1 and 1000"));
+        }
+        self.reserved.insert(destination.to_owned(), jobs);
         self
     }
 

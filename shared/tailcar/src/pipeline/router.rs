@@ -46,6 +46,7 @@ impl Pipeline {
             shared,
             is_limited: self.limits.contains_key(destination),
             timeouts: self.timeouts.clone(),
+            reserved: self.reserved.get(destination).copied().unwrap_or(0),
             batch_concurrency: self.batch_concurrency.get(destination).copied(),
             hook: self.hook.clone(),
         })
@@ -77,6 +78,9 @@ pub(crate) struct Router {
     /// The timeout of each job type that has one.
     pub timeouts: BTreeMap<String, Duration>,
     pub batch_concurrency: Option<u32>,
+    /// How many processes or connections a worker keeps for this destination.
+    #[cfg_attr(not(feature = "worker"), expect(dead_code))]
+    pub reserved: usize,
     pub hook: Option<Arc<MakeHook>>,
 }
 

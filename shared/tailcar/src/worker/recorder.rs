@@ -1,5 +1,6 @@
 //! Records failed attempts and released jobs in the database. A success is normally written by the job's own transaction, or by
-//! the statement that fetches the next jobs. The recorder steps in if that statement has failed, or found the job's row locked.
+//! the statement that fetches the next jobs. The recorder steps in if that statement has failed, or found the job's row locked. It
+//! also completes the jobs that write no rows but have a result or a checkpoint to store.
 //!
 //! The recorder runs one statement at a time, which ends the claims of many jobs and skips those whose rows are locked. So it
 //! needs only one connection, even for a thousand failed or locked jobs. A job's lease is renewed until its outcome is recorded.
@@ -20,7 +21,8 @@ use crate::Error;
 use crate::api::workers;
 use crate::attempt::claim::Claim;
 use crate::attempt::end::{Arguments, End, Outcome};
-use crate::attempt::finish::{Guards, Step};
+use crate::attempt::finish::{Finish, Guards};
+use crate::attempt::output::Output;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::retries::Retries;
 use crate::fault::FaultPoint;
@@ -47,10 +49,14 @@ struct Request {
 impl Request {
     fn kind(&self) -> &'static str {
         match &self.end {
-            End::Finish(Step::Complete) => "complete",
-            End::Finish(Step::Confirm) => "confirm",
+            End::Finish(Finish::Complete) => "complete",
+            End::Finish(Finish::Confirm) => "confirm",
             End::Fail(failed) => failed.kind.as_str(),
         }
+    }
+
+    fn output(&self) -> Option<Output> {
+        if let End::Finish(Finish::Complete) = self.end { self.claim.output().get() } else { None }
     }
 
     fn failed(&self) -> Option<&Arguments> {
@@ -176,13 +182,14 @@ fn reply_unless_locked((request, outcome): (Request, Option<Outcome>)) -> Option
 /// Returns an outcome for each request; `None` if its job is locked.
 async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Option<Outcome>>, Error> {
     let guards = Guards::of(&batch.iter().map(|request| &request.claim).collect::<Vec<_>>());
+    let outputs: Vec<_> = batch.iter().map(Request::output).collect();
     let rows = sqlx::query!(
         r#"
         -- recorder::end_claims
         select outcome as "outcome!", ceil(extract(epoch from due - clock_timestamp()) * 1000)::bigint as wait_ms
           from tailcar_outbox.tailcar_end_claims(
                    (select $1::text[] from pg_catalog.set_config('tailcar.ran_on', $11, true)),
-                   $2, $3, $4, $5, $6, $7, $8, $9, $10)
+                   $2, $3, $4, $5, $6, $7, $8, $9, $10, $12::text[]::jsonb[])
         "#,
         &guards.job_ids as &[&str],
         &guards.claimed_by,
@@ -195,6 +202,8 @@ async fn end_claims(db: &mut PgConnection, batch: &[Request]) -> Result<Vec<Opti
         &column(batch, |failed| failed.declared_base) as &[Option<PgInterval>],
         &column(batch, |failed| failed.declared_cap) as &[Option<PgInterval>],
         workers::name(&whoami::hostname().unwrap_or_default(), std::process::id().into()),
+        &outputs.iter().map(|output| output.as_ref().map(Output::json)).collect::<Vec<_>>()
+            as &[Option<&str>],
     );
     let rows = rows.fetch_all(db).fault_point("recorder::end_claims").await?;
     // The outcome `in_outbox` means that the relay has to send the job's message again. A relay that runs on demand may have

@@ -1,8 +1,9 @@
 //! The task that a worker spawns for each message: it runs the message's job, and tells the destination's loop what to do with
-//! the message.
+//! the message. If the job commits a step, the task claims it again for the next one, which saves the way through the queue.
 
+use std::slice;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tracing::{debug, warn};
 
@@ -21,6 +22,17 @@ use crate::handler::mode::Writes;
 use crate::pipeline::router::Router;
 use crate::process::telemetry::Chain;
 
+/// For how long a job's steps follow each other in one slot. After that the job queues behind those that have waited meanwhile.
+const STEPS_TIME: Duration = Duration::from_secs(2);
+
+/// How the work on a claim has ended, as far as its message is concerned.
+enum Handled {
+    /// The message has been settled.
+    Settled,
+    /// The job has committed a step. The message is not settled yet.
+    Stepped,
+}
+
 /// Runs the jobs of one destination.
 pub(super) struct Runner {
     pub claims: Claims,
@@ -38,47 +50,92 @@ impl Runner {
     pub async fn handle_message(self: Arc<Self>, slot: Slot, taken: Taken) {
         tokio::select! {
             biased;
-            () = self.claim_and_run(&slot, taken) => {}
+            () = self.run_steps(&slot, taken) => {}
             never = slot.keep_hidden(&self.worker.leases) => match never {},
         }
     }
 
-    async fn claim_and_run(&self, slot: &Slot, taken: Taken) {
+    async fn run_steps(&self, slot: &Slot, mut taken: Taken) {
+        let began = Instant::now();
+        while let Handled::Stepped = self.claim_and_run(slot, taken).await {
+            let follows = began.elapsed() < STEPS_TIME
+                && !slot.is_vacant()
+                && !self.worker.leases.is_closing()
+                && self.worker.status.runs(self.router.destination);
+            taken = if follows {
+                Box::pin(self.claim_next_step(slot)).await
+            } else {
+                Taken::Answered(MessageAction::Delete)
+            };
+        }
+    }
+
+    /// Claims a job that has just committed a step. The step has asked for a new message, so the old one is not needed if the job
+    /// cannot run here now.
+    async fn claim_next_step(&self, slot: &Slot) -> Taken {
+        match self.claims.claim(slice::from_ref(slot)).await.map(|mut taken| taken.pop()) {
+            Ok(Some(taken @ (Taken::Claimed(..) | Taken::Unclaimed(_)))) => taken,
+            Ok(_) => Taken::Answered(MessageAction::Delete),
+            // The claim may have succeeded, and then no new message is sent.
+            Err(error) => {
+                warn!(message.id = slot.delivery.message_id, error = %Chain(&error), "failed to claim the job's next step");
+                Taken::Answered(MessageAction::after_outage(slot.delivery.receives))
+            }
+        }
+    }
+
+    async fn claim_and_run(&self, slot: &Slot, taken: Taken) -> Handled {
         let Taken::Unclaimed(asked) = taken else { return self.run(slot, taken, None).await };
         match Box::pin(self.claims.claim_alone(&slot.delivery, &asked)).await {
             Ok((taken, Reserved { exclusion, permit, payload_bytes: _held, process: _process })) => {
                 tokio::select! {
-                    () = self.run(slot, taken, permit) => {}
+                    handled = self.run(slot, taken, permit) => handled,
                     never = exclusion.expire(self.worker.leases.length) => match never {},
                 }
             }
             Err(error) => {
                 warn!(job.id = %asked.job_id, error = %Chain(&error), "failed to claim the job");
                 slot.settle(MessageAction::after_outage(slot.delivery.receives));
+                Handled::Settled
             }
         }
     }
 
-    async fn run(&self, slot: &Slot, taken: Taken, permit: Option<Permit>) {
-        let (job, hold) = match taken {
-            Taken::Claimed(job, hold) => (job, hold),
-            Taken::Answered(action) => return slot.settle(action),
-            Taken::Locked => return slot.postpone_locked(),
-            Taken::Unclaimed(_) => return,
-        };
+    async fn run(&self, slot: &Slot, taken: Taken, permit: Option<Permit>) -> Handled {
+        match taken {
+            Taken::Claimed(job, hold) => return self.run_claimed(slot, job, &hold, permit).await,
+            Taken::Answered(action) => slot.settle(action),
+            Taken::Locked => slot.postpone_locked(),
+            Taken::Unclaimed(_) => {}
+        }
+        Handled::Settled
+    }
+
+    async fn run_claimed(
+        &self,
+        slot: &Slot,
+        job: Box<ClaimedJob>,
+        hold: &Arc<Hold>,
+        permit: Option<Permit>,
+    ) -> Handled {
         let (status, destination) = (&self.worker.status, self.router.destination);
         // In the metrics, all job types that the pipeline does not know share one label. Whoever enqueues a job can name any
         // type, so the number of time series would otherwise have no limit.
         let job_type = self.router.known(&job.job_type).unwrap_or("(other)");
-        let (run_time, began) = (job.claim.run_time().clone(), Instant::now());
+        let (run_time, output, began) =
+            (job.claim.run_time().clone(), job.claim.output().clone(), Instant::now());
         status.update(destination, |activity| activity.running += 1);
-        let outcome = Box::pin(self.attempt(slot, *job, &hold, permit)).await;
+        let outcome = Box::pin(self.attempt(slot, *job, hold, permit)).await;
         status.update(destination, |activity| {
             activity.running -= 1;
             let attempts = activity.attempts.entry(job_type).or_default();
             attempts.record(outcome.label(), run_time.get().unwrap_or_else(|| began.elapsed()));
         });
+        if matches!(outcome, Outcome::Done) && output.is_step() {
+            return Handled::Stepped;
+        }
         slot.settle(outcome.action(slot.delivery.receives));
+        Handled::Settled
     }
 
     async fn attempt(
@@ -114,9 +171,11 @@ impl Runner {
 }
 
 /// Completes a job that writes no rows. The destination's loop normally does that in the statement that fetches its next jobs. If
-/// that statement fails or finds the job's row locked, `finish::record` keeps trying with separate statements.
+/// that statement fails or finds the job's row locked, `finish::record` keeps trying with separate statements. It also
+/// stores any output, so that the loop's statement costs other jobs nothing more.
 async fn complete(slot: &Slot, claim: &Claim, hold: &Hold) -> Result<(), Unfinished> {
-    match slot.complete(claim).await {
+    let completion = if claim.output().is_some() { None } else { slot.complete(claim).await };
+    match completion {
         Some(Completion::Done) => Ok(()),
         Some(Completion::Lost) => Err(Unfinished::Lost),
         Some(Completion::Locked) | None => free_slot_if_locked(slot, hold, finish::record(hold, claim)).await,

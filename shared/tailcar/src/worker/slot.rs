@@ -89,6 +89,10 @@ impl Slot {
         }
     }
 
+    pub fn is_vacant(&self) -> bool {
+        self.is_vacant.load(Ordering::Relaxed)
+    }
+
     pub fn vacate(&self) {
         if !self.is_vacant.swap(true, Ordering::Relaxed) {
             self.send(Report::Vacant);

@@ -23,7 +23,7 @@ pub async fn copy(db: &PgPool, id: &JobId) -> JobId {
 
 #[testkit::test(OwnSchema)]
 async fn job_in_any_state_stays_as_it_is_and_gets_a_copy_with_all_its_attempts(db: PgPool) {
-    for status in JobStatus::ALL {
+    for status in testkit::jobs::ORDINARY_STATES {
         let id = queued_job(&db).await;
         put_in_state(&db, &id, status).await;
         let before = row(&db, &id).await;

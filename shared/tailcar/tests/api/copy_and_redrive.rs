@@ -58,7 +58,7 @@ async fn filter_and_cause_skip_a_copied_job_say_so_and_fill_their_limit_with_oth
 
 #[testkit::test(OwnSchema)]
 async fn job_and_previews_name_a_copy_in_any_state_and_a_redrive_by_id_goes_ahead(db: PgPool) {
-    for status in JobStatus::ALL.map(Some).into_iter().chain([None]) {
+    for status in testkit::jobs::ORDINARY_STATES.map(Some).into_iter().chain([None]) {
         let original = dead(&db, "away").await;
         let copy = copy(&db, &original).await;
         let state = if let Some(status) = status {

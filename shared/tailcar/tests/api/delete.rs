@@ -26,7 +26,7 @@ async fn delete(db: &PgPool, job_ids: &[&JobId]) -> Value {
 
 #[testkit::test(OwnSchema)]
 async fn job_in_any_state_is_deleted_only_if_it_has_finished(db: PgPool) {
-    for status in JobStatus::ALL {
+    for status in testkit::jobs::ORDINARY_STATES {
         let id = queued_job(&db).await;
         put_in_state(&db, &id, status).await;
         let is_finished = matches!(status, JobStatus::Succeeded | JobStatus::Dead);

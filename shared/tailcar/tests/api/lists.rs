@@ -4,7 +4,6 @@ use axum::body::Body;
 use axum::http::{Request, StatusCode, header};
 use serde_json::json;
 use sqlx::PgPool;
-use tailcar::job::JobStatus;
 use testkit::jobs::{put_in_state, queued_job};
 use testkit::outbox::{fill, vacuum};
 
@@ -21,7 +20,7 @@ async fn each_job_is_in_the_list_of_its_state_and_in_no_other(db: PgPool) {
     execute(&db, "update job_death set dead_reason = 'CANCELLED', dismissed_at = now()").await;
     queued_job(&db).await;
     execute(&db, "update outbox set enqueued_at = now() + '1 day'").await;
-    for status in JobStatus::ALL {
+    for status in testkit::jobs::ORDINARY_STATES {
         put_in_state(&db, &queued_job(&db).await, status).await;
     }
 

@@ -23,7 +23,7 @@ async fn job_in_any_state_is_found_by_any_part_of_its_key_payload_or_error(db: P
     execute(&db, "update job_death set dead_reason = 'CANCELLED', dismissed_at = now()").await;
     queued_job(&db).await;
     execute(&db, "update outbox set enqueued_at = now() + '1 day'").await;
-    for status in JobStatus::ALL {
+    for status in testkit::jobs::ORDINARY_STATES {
         put_in_state(&db, &queued_job(&db).await, status).await;
     }
     let texts = r#"update job set job_key = '17:Ada@example.com', payload = '{"issue": "50%_off"}';

@@ -2,7 +2,6 @@
 
 use chrono::DateTime;
 use sqlx::PgPool;
-use tailcar::job::JobStatus;
 use tailcar::monitor::throughput::{record, since};
 use testkit::jobs::{put_in_state, queued_job};
 use testkit::outbox::{fill, vacuum};
@@ -18,7 +17,7 @@ async fn totals(db: &PgPool, destination: &str) -> (u64, u64) {
 
 #[testkit::test(OwnSchema)]
 async fn each_success_and_failure_counts_once_whether_runs_are_missed_repeated_or_overlap(db: PgPool) {
-    for status in JobStatus::ALL {
+    for status in testkit::jobs::ORDINARY_STATES {
         put_in_state(&db, &queued_job(&db).await, status).await;
     }
     let earlier = "update job_success set finished_at = date_trunc('minute', finished_at) - interval '40 minutes';

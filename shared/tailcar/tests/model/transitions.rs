@@ -5,7 +5,7 @@ use testkit::transition::Transition;
 
 #[test]
 fn only_an_operator_moves_a_terminal_job_and_only_a_dead_one() {
-    for from in JobStatus::ALL.into_iter().filter(|status| status.is_terminal()) {
+    for from in testkit::jobs::ORDINARY_STATES.into_iter().filter(|status| status.is_terminal()) {
         for transition in Transition::ALL {
             let by_operator = matches!(transition, Transition::Redrive | Transition::Dismiss);
             let legal = from == JobStatus::Dead && by_operator;
@@ -16,7 +16,7 @@ fn only_an_operator_moves_a_terminal_job_and_only_a_dead_one() {
 
 #[test]
 fn only_a_claimed_job_is_completed_retried_or_released() {
-    for from in JobStatus::ALL.into_iter().filter(|status| *status != JobStatus::Claimed) {
+    for from in testkit::jobs::ORDINARY_STATES.into_iter().filter(|status| *status != JobStatus::Claimed) {
         for transition in [Transition::Complete, Transition::Retry, Transition::Release] {
             assert!(transition.apply(from).is_err(), "{from} {transition:?}");
         }

@@ -99,7 +99,7 @@ async fn each_cause_of_death_enqueues_one_failure_job_that_can_read_it(db: PgPoo
 #[testkit::test(OwnSchema)]
 async fn cancelling_superseding_or_deleting_a_job_in_any_state_enqueues_none(db: PgPool) {
     declare(&db).await;
-    for status in JobStatus::ALL {
+    for status in testkit::jobs::ORDINARY_STATES {
         for statement in ["select tailcar_cancel_job(job_id) from job", "delete from job"] {
             let id = queued_job(&db).await;
             put_in_state(&db, &id, status).await;

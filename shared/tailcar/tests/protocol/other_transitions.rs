@@ -116,7 +116,7 @@ async fn job_for(db: &PgPool, step: Move, status: JobStatus) -> JobId {
 #[testkit::test(OwnSchema)]
 async fn move_without_a_claim_goes_where_the_table_says_from_every_state(db: PgPool) {
     for step in Move::ALL {
-        for from in JobStatus::ALL {
+        for from in testkit::jobs::ORDINARY_STATES {
             let id = job_for(&db, step, from).await;
             a_day_passes(&db, &id).await;
             let before = row(&db, &id).await;

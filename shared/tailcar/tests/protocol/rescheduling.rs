@@ -17,7 +17,7 @@ async fn job_is_moved_exactly_if_it_waits_or_was_cancelled(db: PgPool) {
         "TOO_LATE,succeeded",
         "TOO_LATE,dead",
     ];
-    for (status, expected) in JobStatus::ALL.into_iter().zip(expected) {
+    for (status, expected) in testkit::jobs::ORDINARY_STATES.into_iter().zip(expected) {
         put_in_state(&db, &remind(&db, status.as_str(), Utc::now()).await, status).await;
         let moved = call(&db, &format!("reschedule_job('reminder', '{status}', now() + '1 day')")).await;
         assert_eq!(moved, format!("({expected})"));

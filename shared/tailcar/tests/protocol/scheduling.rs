@@ -123,7 +123,7 @@ async fn job_is_cancelled_exactly_if_it_could_still_run_and_then_needs_nobody(db
         "(FINISHED,succeeded)",
         "(CANCELLED,dead)",
     ];
-    for (status, expected) in JobStatus::ALL.into_iter().zip(expected) {
+    for (status, expected) in testkit::jobs::ORDINARY_STATES.into_iter().zip(expected) {
         put_in_state(&db, &remind(&db, status.as_str(), Utc::now()).await, status).await;
         assert_eq!(call(&db, &format!("cancel_job('reminder', '{status}')")).await, expected);
     }

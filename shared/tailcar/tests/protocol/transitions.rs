@@ -68,7 +68,7 @@ async fn move_on(db: &PgPool, id: &JobId, claim: &Claim, status: JobStatus) {
 
 #[testkit::test(OwnSchema)]
 async fn claim_moves_every_state_as_the_table_says(db: PgPool) {
-    for from in JobStatus::ALL {
+    for from in testkit::jobs::ORDINARY_STATES {
         let id = queued_job(&db).await;
         put_in_state(&db, &id, from).await;
         if from == JobStatus::Claimed {
@@ -98,7 +98,7 @@ async fn claim_leaves_a_live_lease_alone(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn move_out_of_claimed_happens_from_no_other_state(db: PgPool) {
     for leave in Leave::ALL {
-        for from in JobStatus::ALL {
+        for from in testkit::jobs::ORDINARY_STATES {
             let id = queued_job(&db).await;
             let claim = claimed(&db, &id).await.claim;
             move_on(&db, &id, &claim, from).await;

@@ -32,7 +32,7 @@ async fn set(db: &PgPool, job_id: &JobId, assignment: &'static str) {
 
 #[testkit::test(OwnSchema)]
 async fn job_in_every_state_is_left_as_it_is_and_gets_a_new_message_unless_it_is_finished(db: PgPool) {
-    for from in JobStatus::ALL {
+    for from in testkit::jobs::ORDINARY_STATES {
         let job_id = job_in(&db, from.as_str(), from).await;
         let before = read(&db, &job_id).await;
 
@@ -83,7 +83,7 @@ async fn job_that_only_waits_gets_its_next_message_when_it_is_due(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn message_of_another_generation_moves_no_job_whatever_its_state(db: PgPool) {
-    for from in JobStatus::ALL {
+    for from in testkit::jobs::ORDINARY_STATES {
         let job_id = job_in(&db, from.as_str(), from).await;
         set(&db, &job_id, "redriven once").await;
         let before = read(&db, &job_id).await;

@@ -48,7 +48,7 @@ async fn newest_window_is_found_at_the_end_of_its_index(db: PgPool) {
 
 #[testkit::test(OwnSchema)]
 async fn every_state_is_counted_by_destination_and_reason(db: PgPool) {
-    for status in JobStatus::ALL {
+    for status in testkit::jobs::ORDINARY_STATES {
         let id = queued_job(&db).await;
         put_in_state(&db, &id, status).await;
     }

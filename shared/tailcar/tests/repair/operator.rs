@@ -12,7 +12,7 @@ use crate::repair::fixtures::{job_in, order, read, tie_to_window};
 
 #[testkit::test(OwnSchema)]
 async fn job_in_every_state_is_dismissed_exactly_if_it_is_dead(db: PgPool) {
-    for status in JobStatus::ALL {
+    for status in testkit::jobs::ORDINARY_STATES {
         let job_id = job_in(&db, status.as_str(), status).await;
         let dead = status == JobStatus::Dead;
         let expected = if dead { Dismissal::Dismissed } else { Dismissal::NotDead(status) };

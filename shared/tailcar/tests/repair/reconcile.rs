@@ -26,7 +26,7 @@ async fn execute(db: &PgPool, statement: &'static str, job_id: &JobId) {
 
 #[testkit::test(OwnSchema)]
 async fn job_in_every_state_is_requeued_exactly_if_it_is_not_terminal(db: PgPool) {
-    for status in JobStatus::ALL {
+    for status in testkit::jobs::ORDINARY_STATES {
         let job_id = job_in(&db, status.as_str(), status).await;
         pass(&db, 6 * MINUTE).await;
         let before = read(&db, &job_id).await;

@@ -28,7 +28,7 @@ fn redriven(job_id: &JobId, generation: i32) -> Redriven {
 
 #[testkit::test(OwnSchema)]
 async fn job_in_every_state_is_redriven_exactly_as_the_table_says(db: PgPool) {
-    for from in JobStatus::ALL {
+    for from in testkit::jobs::ORDINARY_STATES {
         let job_id = job_in(&db, from.as_str(), from).await;
         let before = read(&db, &job_id).await;
 

@@ -36,7 +36,7 @@ const REFUSAL_MAX_AGE: Duration = Duration::from_mins(1);
 /// How long a process may take to report a job's death, for which it may send a mail.
 const REPORT_TIME: Duration = Duration::from_secs(30);
 
-pub(super) type JobResult = Result<(), Remote>;
+pub(super) type JobResult = Result<Option<foreign::Output>, Remote>;
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Kind {

@@ -106,7 +106,7 @@ impl Process {
             () = exited => None,
         };
         if let Some(line) = line {
-            return serde_json::from_str(&line).map_err(|error| format!("violated the protocol: {error}"));
+            return Message::parse(&line).map_err(|error| format!("violated the protocol: {error}"));
         }
         Err(match timeout(EXIT_TIME, self.exit.wait(self.id)).await {
             Ok(Some(status)) if status.signal() == Some(Signal::KILL.as_raw()) => {

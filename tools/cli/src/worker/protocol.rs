@@ -9,7 +9,7 @@
 //! Start          →      loads the pipeline, tries its login, and enters the pipeline's lifespan
 //!                ←      ready, or refused
 //! an Assignment  →      runs the handler; a transaction also completes the job
-//!                ←      done, failed, or refused if it has not begun
+//!                ←      done, with any result or checkpoint; failed; or refused if it has not begun
 //! recorded       →      only after failed: says whether the database has made the job dead, which the child then logs
 //!                ←      ready, once the user's hook around the attempt has exited
 //!                       If its login is refused, a child sends refused before ready, and ready once a login works
@@ -41,7 +41,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tailcar::database::login;
-use tailcar::foreign::{self, Assignment, Kind, Remote, Report};
+use tailcar::foreign::{self, Assignment, Kind, Output, Remote, Report};
 
 use crate::Error;
 
@@ -167,6 +167,30 @@ pub(super) struct Message {
     pub answer: Answer,
 }
 
+impl Message {
+    /// Reads a line from a child. `done` is read separately, since `flatten` would parse its output and round the numbers in it.
+    pub fn parse(line: &str) -> serde_json::Result<Self> {
+        #[derive(Deserialize)]
+        struct MaybeDone {
+            #[serde(default)]
+            thread: usize,
+            done: Option<Done>,
+        }
+        match serde_json::from_str(line)? {
+            MaybeDone { thread, done: Some(done) } => Ok(Self { thread, answer: Answer::Done(done) }),
+            MaybeDone { done: None, .. } => serde_json::from_str(line),
+        }
+    }
+}
+
+/// The handler has succeeded.
+#[derive(Deserialize)]
+pub(super) struct Done {
+    /// Its result or its checkpoint. A handler with a transaction has stored that already, and the worker only learns whether
+    /// another step follows.
+    pub output: Option<Output>,
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Answer {
@@ -175,7 +199,8 @@ pub(super) enum Answer {
         megabytes: u64,
     },
     Refused(Refusal),
-    Done {},
+    #[serde(skip_deserializing)]
+    Done(Done),
     Failed(Failed),
     Pong {},
     /// The job has waited this much longer for a pool's connection or for the test of its login. That does not count towards its timeout.

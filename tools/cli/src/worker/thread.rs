@@ -20,7 +20,7 @@ use tracing::{info, warn};
 use super::Options;
 use super::pool::{Dispatch, JobResult, Kind, Pool};
 use super::process::STOP_TIME;
-use super::protocol::{Answer, Instruction, Refusal, Stop, Timeout, ToThread};
+use super::protocol::{Answer, Done, Instruction, Refusal, Stop, Timeout, ToThread};
 use super::shared_process::{Inbox, SharedProcess, UNEXPECTED_ANSWER};
 use super::state::{Activity, Retirement};
 
@@ -109,7 +109,7 @@ impl Thread {
             self.pool.blame(&dispatch.job);
         }
         match outcome {
-            Ok(()) => drop(dispatch.reply.send(Ok(()))),
+            Ok(output) => drop(dispatch.reply.send(Ok(output))),
             Err(failure) => self.fail(dispatch, failure).await,
         }
         self.until_ready().await;
@@ -271,9 +271,9 @@ impl Thread {
     /// protocol, or has had its handler interrupted. `answer` is `None` if the process has ended without a response.
     async fn outcome(&mut self, answer: Option<Answer>) -> JobResult {
         let failure = match answer {
-            Some(Answer::Done {}) => {
+            Some(Answer::Done(Done { output })) => {
                 self.pool.record_refusal(None);
-                return Ok(());
+                return Ok(output);
             }
             Some(Answer::Failed(failed)) if !failed.was_stopped => {
                 self.awaits_outcome = true;

@@ -25,12 +25,13 @@ use super::Unfinished;
 use super::answer::Answer;
 use super::delegation::Delegation;
 use super::host::Host;
+use super::output::SharedOutput;
 use super::run_time::RunTime;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::handler::stop::Stop;
 use crate::job::values::interval;
-use crate::job::{Death, JobId, Part, WindowRef};
+use crate::job::{Death, JobId, Part, PartCounts, WindowRef};
 use crate::process::telemetry::Chain;
 
 /// A job that starts within this time of its claim is not checked again for a cancellation or a pause.
@@ -59,6 +60,7 @@ pub struct Claim {
     delegation: Delegation,
     stop: Stop,
     run_time: RunTime,
+    output: SharedOutput,
 }
 
 impl Claim {
@@ -139,6 +141,10 @@ impl Claim {
         &self.run_time
     }
 
+    pub(crate) fn output(&self) -> &SharedOutput {
+        &self.output
+    }
+
     pub(crate) fn workflow_generation(&self) -> i32 {
         self.workflow_generation
     }
@@ -169,6 +175,14 @@ pub struct ClaimedJob {
     pub lease_until: DateTime<Utc>,
     /// The trace that caused the job, as an `AWSTraceHeader`.
     pub trace_header: Option<String>,
+    /// The job's parent, if it is a part.
+    pub parent_id: Option<JobId>,
+    /// How many steps the job has committed.
+    pub step: u32,
+    /// The checkpoint of the job's last step as JSON text, if it has committed one.
+    pub checkpoint: Option<String>,
+    /// How the job's parts had ended when it was released, if it is a parent.
+    pub parts: Option<PartCounts>,
 }
 
 /// The job that a message names, and how often that job had been redriven when the message was sent.

@@ -8,10 +8,11 @@ use super::{Answered, Claim, ClaimedJob, JobRef};
 use crate::Error;
 use crate::attempt::answer::Answer;
 use crate::attempt::delegation::Delegation;
+use crate::attempt::output::SharedOutput;
 use crate::attempt::run_time::RunTime;
 use crate::handler::stop::Stop;
 use crate::job::values::milliseconds;
-use crate::job::{JobId, Part, WindowRef};
+use crate::job::{JobId, Part, PartCounts, WindowRef};
 
 /// One row of a claim statement's result, which is of the SQL type `tailcar_answer`. Most columns are null unless the job was claimed.
 pub(crate) struct Row {
@@ -50,6 +51,10 @@ pub(crate) struct Row {
     pub last_error: Option<String>,
     pub last_ending: Option<String>,
     pub death: Option<String>,
+    pub parent_id: Option<String>,
+    pub step: Option<i32>,
+    pub checkpoint: Option<String>,
+    pub parts: Option<String>,
 }
 
 impl Row {
@@ -109,6 +114,7 @@ impl Row {
             delegation: Delegation::default(),
             stop: Stop::default(),
             run_time: RunTime::default(),
+            output: SharedOutput::default(),
         };
         let window = match (self.dataset, self.window_start, self.window_generation) {
             (Some(dataset), Some(start), Some(generation)) => Some(WindowRef { dataset, start, generation }),
@@ -129,6 +135,10 @@ impl Row {
             enqueued_at: self.enqueued_at?,
             lease_until: self.lease_until?,
             trace_header: self.trace_header,
+            parent_id: self.parent_id.and_then(|id| id.parse().ok()),
+            step: self.step.map_or(0, i32::unsigned_abs),
+            checkpoint: self.checkpoint,
+            parts: self.parts.as_deref().and_then(PartCounts::parse),
         })
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chrono::Utc;
 use sqlx::types::Uuid;
 
-use super::{Claim, ClaimedJob, Delegation, RunTime, Stop};
+use super::{Claim, ClaimedJob, Delegation, RunTime, SharedOutput, Stop};
 use crate::{Error, JobRequest};
 
 /// The database stores only this many characters of a key.
@@ -33,6 +33,7 @@ impl ClaimedJob {
             delegation: Delegation::default(),
             stop: Stop::default(),
             run_time: RunTime::default(),
+            output: SharedOutput::default(),
         };
         Ok(Self {
             claim,
@@ -45,6 +46,10 @@ impl ClaimedJob {
             enqueued_at: now,
             lease_until: now,
             trace_header: row.trace_header.map(str::to_owned),
+            parent_id: None,
+            step: 0,
+            checkpoint: None,
+            parts: None,
         })
     }
 }

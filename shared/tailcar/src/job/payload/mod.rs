@@ -35,18 +35,45 @@ impl Refusal {
 /// read differently, is refused now.
 pub(super) fn to_value<P: Serialize + DeserializeOwned>(payload: &P) -> Result<Value, Refusal> {
     let null_somes = count_null_somes(payload)?;
-    let value = match serde_json::to_value(payload) {
+    let value = match serialize(payload)? {
         // serde writes a unit struct as null, but a payload must be an object.
-        Ok(Value::Null) => json!({}),
-        Ok(value) => value,
-        Err(error) if error.to_string() == "number out of range" => {
-            return Err(Refusal(
-                "its payload contains an integer wider than 64 bits; serialize it as a string".to_owned(),
-            ));
-        }
-        Err(error) => return Err(Refusal(format!("its payload cannot be serialized as JSON: {error}"))),
+        Value::Null => json!({}),
+        value => value,
     };
-    let read_back = read::<P>(stored(&value)?.get())
+    check_read_back::<P>(stored(&value)?.get(), null_somes)?;
+    Ok(value)
+}
+
+/// Returns the text to store for a result or a checkpoint, which follows the rules of a payload but may be any JSON value. `noun`
+/// names it in a refusal.
+#[cfg(feature = "_engine")]
+pub(crate) fn output_text<T: Serialize + DeserializeOwned>(
+    output: &T,
+    noun: &str,
+) -> Result<String, Refusal> {
+    let checked = count_null_somes(output).and_then(|null_somes| {
+        let text = text::stored_output(&serialize(output)?)?;
+        check_read_back::<T>(&text, null_somes).map(|()| text)
+    });
+    checked.map_err(|Refusal(why)| {
+        let problem = why.strip_prefix("its payload ").or(why.strip_prefix("it ")).unwrap_or(&why);
+        Refusal(format!("its {noun} {problem}"))
+    })
+}
+
+fn serialize(payload: &impl Serialize) -> Result<Value, Refusal> {
+    serde_json::to_value(payload).map_err(|error| {
+        Refusal(if error.to_string() == "number out of range" {
+            "its payload contains an integer wider than 64 bits; serialize it as a string".to_owned()
+        } else {
+            format!("its payload cannot be serialized as JSON: {error}")
+        })
+    })
+}
+
+/// Fails unless `text` can be read as a `P` that has as many `Some` values written as null as the original had.
+fn check_read_back<P: Serialize + DeserializeOwned>(text: &str, null_somes: usize) -> Result<(), Refusal> {
+    let read_back = read::<P>(text)
         .map_err(|error| Refusal(format!("its payload cannot be deserialized from its own JSON: {error}")))?;
     if count_null_somes(&read_back)? != null_somes {
         return Err(Refusal(
@@ -55,7 +82,7 @@ pub(super) fn to_value<P: Serialize + DeserializeOwned>(payload: &P) -> Result<V
                 .to_owned(),
         ));
     }
-    Ok(value)
+    Ok(())
 }
 
 #[cfg(test)]

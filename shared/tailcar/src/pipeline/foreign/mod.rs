@@ -6,7 +6,7 @@
 
 mod processes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +20,7 @@ use sqlx::PgPool;
 use self::processes::Proxy;
 pub use self::processes::{Assignment, Processes};
 use super::{MakeHandler, Pipeline, function};
+pub use crate::attempt::output::Output;
 pub use crate::attempt::report::{Cause, Kind, Remote, Report};
 use crate::consumer::start_failure;
 use crate::job::payload;
@@ -32,7 +33,7 @@ use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 
 /// The version of the private protocol between the CLI and the library: the JSON description, and the messages of a worker's child
 /// processes. Both sides must have the same version, so raise it with each change, here and in the library's `_pipeline.py`.
-pub const PROTOCOL: u32 = 9;
+pub const PROTOCOL: u32 = 10;
 
 /// Delivers messages to handlers that are written in another language, when a pipeline runs locally for development. On AWS,
 /// Lambda does this by invoking each destination's consumer function.
@@ -59,6 +60,7 @@ struct Description {
     event_queues: Vec<String>,
     limits: Vec<DescribedLimit>,
     for_workers: BTreeSet<String>,
+    reserved: BTreeMap<String, usize>,
     failure_jobs: Vec<DescribedFailureJob>,
     subscriptions: Vec<DescribedSubscription>,
 }
@@ -166,9 +168,9 @@ pub fn check_version(description: &str) -> Result<(), Failed> {
 
 fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pipeline, Failed> {
     check_version(description)?;
-    let Description { job_types, schedules, event_queues, limits, for_workers, failure_jobs, subscriptions } =
+    let Description { job_types, schedules, event_queues, limits, for_workers, reserved, failure_jobs, subscriptions } =
         serde_json::from_str(description)?;
-    let empty = Pipeline { event_queues, for_workers, ..Pipeline::new() };
+    let empty = Pipeline { event_queues, for_workers, reserved, ..Pipeline::new() };
     let mut pipeline =
         job_types.into_iter().fold(empty, |pipeline, each| with_type(pipeline, each, processes));
     for DescribedSchedule { schedule, job_type: name, payload, unset_fields, group, sees_tick, place } in
@@ -272,7 +274,7 @@ mod tests {
                 "has_transaction": false, "is_movable": false,
             }],
             "schedules": [{ "schedule": schedule, "job_type": scheduled, "payload": {}, "place": "jobs.py:7" }],
-            "event_queues": [], "limits": [], "for_workers": [], "failure_jobs": [], "subscriptions": [],
+            "event_queues": [], "limits": [], "for_workers": [], "reserved": {}, "failure_jobs": [], "subscriptions": [],
         });
         needs(&description.to_string()).err().map(|error| error.to_string())
     }

@@ -7,11 +7,14 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 
 use crate::attempt::delegation::Delegation;
+use crate::attempt::output::Output;
 use crate::attempt::report::Remote;
+use crate::handler::output::Outputs;
 use crate::worker::capacity::Capacity;
-use crate::{Death, ExternalHandler, Failure, Job, JobType};
+use crate::{Death, ExternalHandler, Failure, Job, JobType, PartCounts};
 
 /// After a crash, a job runs beside other jobs of crashed processes. When that has gone wrong so many times in a row, few such jobs
 /// are left, and each gets a process to itself.
@@ -32,8 +35,9 @@ pub trait Processes: Send + Sync {
     /// Runs the job in an idle process. The future is dropped if the worker loses its claim on the job, as when the job is
     /// cancelled or taken over.
     ///
-    /// If the job's handler has a transaction, `Ok` means that this transaction has committed the job's completion.
-    fn run(&self, job: Assignment) -> BoxFuture<'_, Result<(), Remote>>;
+    /// If the job's handler has a transaction, `Ok` means that this transaction has committed the job's completion, or a step. Otherwise
+    /// the worker has yet to store the output.
+    fn run(&self, job: Assignment) -> BoxFuture<'_, Result<Option<Output>, Remote>>;
 }
 
 /// A claimed job as a worker sends it to the child process that runs its handler. It holds what the SQL function `tailcar_claim`
@@ -68,6 +72,15 @@ pub struct Assignment {
     /// this with its actual handler, because it may have been started after the worker, and may have imported different code.
     has_transaction: bool,
     death: Option<Death>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parent_id: Option<String>,
+    /// How many steps the job has committed, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    step: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    checkpoint: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    parts: Option<PartCounts>,
     /// If this is set, the job is dead. The child then does not run it, but only logs and reports its death.
     pub dead_reason: Option<String>,
     /// The error that has killed the job, if it is dead.
@@ -88,17 +101,21 @@ impl ExternalHandler for Proxy {
         self.job_type
     }
 
+    fn outputs(&self) -> Outputs {
+        Outputs::ANY
+    }
+
     async fn run(&self, job: &Job<IgnoredAny>) -> Result<(), Failure> {
-        let assignment = Assignment::new(job, self.has_transaction);
-        if !self.has_transaction {
-            return self.processes.run(assignment).await.map_err(Failure::transient);
-        }
-        let claim = &job.claimed().claim;
+        let (assignment, claim) = (Assignment::new(job, self.has_transaction), &job.claimed().claim);
         // Taking the delegation records that the handler completes the job in its own transaction, so that the worker never does.
         // The handler's process may die right after the commit, and then only the database knows whether the job is done.
-        drop(Delegation::take(claim));
-        self.processes.run(assignment).await.map_err(Failure::transient)?;
-        claim.delegation().mark_committed();
+        if self.has_transaction {
+            drop(Delegation::take(claim));
+        }
+        claim.output().set(self.processes.run(assignment).await.map_err(Failure::transient)?);
+        if self.has_transaction {
+            claim.delegation().mark_committed();
+        }
         Ok(())
     }
 }
@@ -125,6 +142,10 @@ impl Assignment {
             trace_header: claimed.trace_header.clone(),
             has_transaction,
             death: job.death().cloned(),
+            parent_id: job.parent_id().map(ToString::to_string),
+            step: Some(job.step()).filter(|step| *step > 0),
+            checkpoint: claimed.checkpoint.clone().and_then(|text| RawValue::from_string(text).ok()),
+            parts: claimed.parts,
             dead_reason: None,
             last_error: None,
         }
