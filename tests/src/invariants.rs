@@ -12,7 +12,8 @@ type Invariant = (&'static str, &'static str);
 /// Counts the jobs that are not in exactly one state table, and the states that have no job.
 pub const NOT_IN_ONE_STATE: &str = "select count(*) from job \
     full join (select job_id, count(*) as states \
-                 from (select job_id from outbox union all select job_id from job_success union all select job_id from job_death) as state \
+                 from (select job_id from outbox union all select job_id from job_waiting \
+                       union all select job_id from job_success union all select job_id from job_death) as state \
                 group by job_id) as counted using (job_id) \
    where job.job_id is null or states is distinct from 1";
 
@@ -40,7 +41,25 @@ pub const UNMATCHED_DEATHS: &str = "select count(*) from subject_death \
    where subject_death.job_id is null or failure_jobs is distinct from 1";
 
 /// Further invariants for test jobs.
-const SUBJECT: [Invariant; 7] = [
+const SUBJECT: [Invariant; 10] = [
+    (
+        "each committed step has written its row exactly once",
+        "select count(*) from (select job_id, generate_series(0, step - 1) as step from job_step) as committed \
+           full join (select job_id, step, count(*) as rows from subject_step group by 1, 2) as written using (job_id, step) \
+          where committed.job_id is null or rows is distinct from 1",
+    ),
+    (
+        "a job has its result exactly if it has succeeded",
+        "select count(*) from jobs where job_type = 'long' and (result is not distinct from '2') <> (status = 'SUCCEEDED')",
+    ),
+    (
+        "a parent was released after all its parts had ended, and has counted each once",
+        "select count(*) from job_parent as parent, \
+           lateral (select count(*) as parts, count(*) filter (where status = 'SUCCEEDED') as succeeded, \
+                           count(*) filter (where finished_at <= released_at) as ended \
+                      from jobs where parent_id = parent.job_id) as found \
+          where released_at is not null and (parent.parts, parent.parts, parent.succeeded) <> (found.parts, found.ended, found.succeeded)",
+    ),
     ("each death has exactly one failure job", UNMATCHED_DEATHS),
     (
         "a failure job has succeeded, unless its dead job was redriven",

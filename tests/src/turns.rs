@@ -6,7 +6,8 @@
 use fastrand::Rng;
 
 /// How the jobs behave. Successful ones are listed more often.
-const BEHAVIOURS: [&str; 15] = [
+const BEHAVIOURS: [&str; 16] = [
+    crate::family::PARENT,
     "quick",
     "apply-fails",
     "succeed",
@@ -25,9 +26,10 @@ const BEHAVIOURS: [&str; 15] = [
 ];
 /// The most jobs in one transaction of the producer.
 const JOBS_MAX: i64 = 25;
-/// The same for jobs that end or block a process at each attempt: processes that only restart do no work.
+/// The same for jobs that end or block a process at each attempt, since processes that only restart do no work, and for those
+/// with parts.
 const COSTLY_JOBS_MAX: i64 = 3;
-const COSTLY: [&str; 3] = ["fail", "kill", "panic"];
+const COSTLY: [&str; 4] = ["fail", "kill", "panic", crate::family::PARENT];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Produced {

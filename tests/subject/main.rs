@@ -42,6 +42,7 @@ fn pipeline() -> Pipeline {
     let mut pipeline = limited_if_asked(Pipeline::new())
         .migrations(&MIGRATIONS)
         .transaction(apply_message)
+        .transaction(system_tests::family::run_step)
         .receive::<Received>(RECEIVED_QUEUE)
         .on_failure(WATCHED.name, FAILED.name);
     for job_type in [FOLLOW_UP, WATCHED, FAILED] {
@@ -68,6 +69,7 @@ async fn produce(arguments: &[&str]) -> Result<(), Failed> {
         ["enqueue", name, behave, count] => producer::enqueue(db, name, behave, count.parse()?).await,
         ["publish", name, destination] => producer::publish(db, name, destination).await,
         ["cancel", name] => producer::cancel(db, name).await,
+        ["cancel-parts", name] => producer::cancel_parts(db, name).await,
         ["reschedule", name] => producer::reschedule(db, name).await,
         ["edit-schedules"] => producer::edit_schedules(db).await,
         ["tick"] => producer::tick(db).await,

@@ -2,6 +2,7 @@
 
 use chrono::{TimeDelta, Utc};
 use sqlx::{PgConnection, PgPool};
+use system_tests::family;
 use system_tests::subject::{DESTINATION, IS_LIMITED, JOB_TYPE, in_some_group, job, job_id};
 use tailcar::fault::FaultPoint;
 use tailcar::job::Message;
@@ -12,6 +13,7 @@ use tailcar::{Failed, JobType, NewEvent, Payload, enqueue_all, enqueue_one};
 pub async fn enqueue(db: &PgPool, name: &str, behave: &str, count: i64) -> Result<(), Failed> {
     let is_limited = std::env::var_os(IS_LIMITED).is_some();
     let jobs = (0..count).map(|number| in_some_group(job(name, number, behave), number, is_limited));
+    let jobs = jobs.map(|job| if behave == family::PARENT { family::with_parts(job) } else { job });
     let mut tx = db.begin().await?;
     enqueue_all(&mut tx, jobs).await?;
     tx.commit().fault_point("subject::commit").await?;
@@ -32,6 +34,13 @@ pub async fn publish(db: &PgPool, name: &str, destination: &str) -> Result<(), F
 pub async fn cancel(db: &PgPool, name: &str) -> Result<(), Failed> {
     let mut tx = db.begin().await?;
     tailcar::cancel(&mut tx, &job_id(name, 0)).await?;
+    tx.commit().fault_point("subject::commit").await?;
+    Ok(())
+}
+
+pub async fn cancel_parts(db: &PgPool, name: &str) -> Result<(), Failed> {
+    let mut tx = db.begin().await?;
+    tailcar::cancel_parts(&mut tx, &job_id(name, 0)).await?;
     tx.commit().fault_point("subject::commit").await?;
     Ok(())
 }

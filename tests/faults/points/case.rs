@@ -9,6 +9,7 @@ use system_tests::world::timeout_of;
 pub enum Case {
     Producer,
     ProducerAgain,
+    ProducerOfParts,
     Publisher,
     Relay,
     RelayShutOut,
@@ -20,6 +21,7 @@ pub enum Case {
     RelayWithBadEvents,
     RelayForOthers,
     RelayAdmitting,
+    RelayReleasing,
     Consumer,
     /// Two jobs that are ready at the same time, so that their own transactions are chained.
     ConsumerChaining,
@@ -29,6 +31,8 @@ pub enum Case {
     ConsumerOfSuspects,
     ConsumerOutOfTime,
     ConsumerOfGroups,
+    /// Parts that run in steps, add a part, and return results.
+    ConsumerOfParts,
     /// Jobs that die in their handler or at their claim, and get a failure job.
     ConsumerOfDeaths,
     /// Apart from other failures, whose messages are hidden only if they end before the pause begins.
@@ -55,6 +59,7 @@ pub enum Case {
     Pause,
     Resume,
     Canceller,
+    CancellerOfParts,
     Rescheduler,
     Scheduler,
     SchedulerWaking,
@@ -65,9 +70,10 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 52] = [
+    pub const ALL: [Self; 56] = [
         Self::Producer,
         Self::ProducerAgain,
+        Self::ProducerOfParts,
         Self::Publisher,
         Self::Relay,
         Self::RelayShutOut,
@@ -79,6 +85,7 @@ impl Case {
         Self::RelayWithBadEvents,
         Self::RelayForOthers,
         Self::RelayAdmitting,
+        Self::RelayReleasing,
         Self::Consumer,
         Self::ConsumerChaining,
         Self::ConsumerSharing,
@@ -87,6 +94,7 @@ impl Case {
         Self::ConsumerOfSuspects,
         Self::ConsumerOutOfTime,
         Self::ConsumerOfGroups,
+        Self::ConsumerOfParts,
         Self::ConsumerOfDeaths,
         Self::ConsumerPausing,
         Self::Starter,
@@ -111,6 +119,7 @@ impl Case {
         Self::Pause,
         Self::Resume,
         Self::Canceller,
+        Self::CancellerOfParts,
         Self::Rescheduler,
         Self::Scheduler,
         Self::SchedulerWaking,
@@ -124,6 +133,10 @@ impl Case {
         match self {
             Self::Producer => "points: producer",
             Self::ProducerAgain => "points: producer, jobs known",
+            Self::ProducerOfParts => "points: producer, parents with parts",
+            Self::CancellerOfParts => "points: producer, cancelling parts",
+            Self::RelayReleasing => "points: relay, releasing a parent",
+            Self::ConsumerOfParts => "points: consumer, steps and parts",
             Self::Receiver => "points: receiver",
             Self::Publisher => "points: publisher",
             Self::Relay => "points: relay",
@@ -182,8 +195,10 @@ impl Case {
         match self {
             Self::Producer
             | Self::ProducerAgain
+            | Self::ProducerOfParts
             | Self::Publisher
             | Self::Canceller
+            | Self::CancellerOfParts
             | Self::Rescheduler
             | Self::Scheduler
             | Self::SchedulerWaking
@@ -196,6 +211,7 @@ impl Case {
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime
             | Self::ConsumerOfGroups
+            | Self::ConsumerOfParts
             | Self::ConsumerOfDeaths
             | Self::ConsumerPausing
             | Self::News
@@ -212,6 +228,7 @@ impl Case {
             | Self::RelayWithBadEvents
             | Self::RelayForOthers
             | Self::RelayAdmitting
+            | Self::RelayReleasing
             | Self::RelayOnDemand => "relay",
             Self::Collector | Self::CollectorCorrecting | Self::CollectorBackfilling => "collector",
             Self::Price | Self::PriceReplacing | Self::PriceWithdrawing => "price-consumer",
@@ -239,6 +256,7 @@ impl Case {
             | Self::ConsumerOfSuspects
             | Self::ConsumerOutOfTime
             | Self::ConsumerOfGroups
+            | Self::ConsumerOfParts
             | Self::ConsumerOfDeaths
             | Self::ConsumerPausing
             | Self::Starter
@@ -303,6 +321,9 @@ impl Case {
         match self {
             Self::Cancel | Self::Canceller => {
                 Some("select count(*) from jobs where dead_reason is distinct from 'CANCELLED'")
+            }
+            Self::CancellerOfParts => {
+                Some("select count(*) from jobs where (parent_id is null) <> (status = 'SUCCEEDED')")
             }
             Self::Delete => Some("select count(*) from job"),
             // Each round has one preview.

@@ -12,7 +12,7 @@ use system_tests::sandbox::{Invoked, Sandbox, is_137};
 use system_tests::sqs_proxy::{SqsFault, SqsProxy};
 use system_tests::webhook::Webhook;
 use system_tests::world::World;
-use system_tests::{Result, invariants, subject};
+use system_tests::{Result, family, invariants, subject};
 use testkit::network::Network;
 
 use super::case::{Case, Source};
@@ -175,6 +175,8 @@ impl<'a> Subjects<'a> {
         let arguments = match self.case {
             Case::Publisher => vec!["publish", name.as_str(), self.others()],
             Case::Canceller => vec!["cancel", name.as_str()],
+            Case::CancellerOfParts => vec!["cancel-parts", name.as_str()],
+            Case::ProducerOfParts => vec!["enqueue", name.as_str(), family::PARENT, "2"],
             Case::Rescheduler => vec!["reschedule", name.as_str()],
             Case::Scheduler | Case::SchedulerWaking => vec!["tick"],
             Case::ScheduleEditor => vec!["edit-schedules"],

@@ -22,8 +22,9 @@ begin
         outcome := 'UNKNOWN';
         return;
     end if;
-    update job_waiting set run_at = coalesce(tailcar_due_at($2), clock_timestamp()) where job_waiting.job_id = id;
+    perform from job_waiting where job_waiting.job_id = id for no key update;
     if found then
+        update job_waiting set run_at = coalesce(tailcar_due_at($2), clock_timestamp()) where job_waiting.job_id = id;
         select 'RESCHEDULED', 'waiting' into outcome, was;
         return;
     end if;

@@ -2,7 +2,7 @@
 
 use chrono::{TimeDelta, Utc};
 use system_tests::functions::{Functions, STEP};
-use system_tests::{Result, subject};
+use system_tests::{Result, family, subject};
 use tailcar::periodic::stored;
 use tailcar::process::time_left::TimeLeft;
 use tailcar::{JobRequest, NewEvent, enqueue_all, publish};
@@ -21,7 +21,17 @@ impl Subjects<'_> {
         // Also ends the leases of processes that died in the last round.
         functions.time_passes(STEP).await?;
         match self.case {
-            Case::Producer | Case::Publisher => Ok(()),
+            Case::Producer | Case::ProducerOfParts | Case::Publisher => Ok(()),
+            Case::CancellerOfParts => self.commit_parent().await,
+            Case::RelayReleasing => {
+                self.commit_parent().await?;
+                self.run("select tailcar_cancel_parts(job_id) from job_waiting where job_type = 'subject'")
+                    .await
+            }
+            Case::ConsumerOfParts => {
+                self.commit_parent().await?;
+                functions.relay().await.map(drop)
+            }
             Case::Receiver => self.send_from_another_service().await,
             Case::ProducerAgain => self.commit(&["succeed", "succeed"]).await,
             Case::RelayShutOut => {
@@ -179,6 +189,12 @@ impl Subjects<'_> {
         self.commit(&["succeed"]).await?;
         self.commit_in_group("succeed").await?;
         self.run("update tailcar_limit set rate = 1000, period = '1 second'").await
+    }
+
+    async fn commit_parent(&self) -> Result<()> {
+        let parent = family::with_parts(subject::job(&self.name(), 0, family::PARENT).into());
+        parent.enqueue(&mut *self.world.db.acquire().await?).await?;
+        Ok(())
     }
 
     async fn commit_in_group(&self, behave: &str) -> Result<()> {

@@ -68,6 +68,38 @@ async fn every_write_that_may_share_a_transaction_passes_the_fence(db: PgPool) {
 }
 
 #[testkit::test(Empty)]
+async fn steps_results_and_every_change_of_a_parent_pass_the_fence(db: PgPool) {
+    execute(&db, CATALOGS).await;
+    migrate(&db).await.unwrap();
+    let count_passages = "
+        create table passage ();
+        create function pass() returns trigger language plpgsql
+            as 'begin insert into public.passage default values; return null; end';
+        create trigger pass after insert on tailcar_outbox.tailcar_fence execute function pass()";
+    execute(&db, count_passages).await;
+    let run = |output| {
+        format!(
+            "tailcar_complete_with(job_id, claimed_by, null, '{output}')
+               from tailcar_claim_job('ping', tailcar_id_of_key('ping', 'b'), 0, '1 hour', true)"
+        )
+    };
+
+    for write in [
+        "tailcar_enqueue_parent('ping', key => 'a')",
+        r#"tailcar_add_parts(tailcar_id_of_key('ping', 'a'), '[{"job_type": "ping", "key": "b"}, {"job_type": "ping"}]')"#,
+        &run(r#"{"checkpoint": 1}"#),
+        &run(r#"{"result": 1}"#),
+        "tailcar_reschedule_job('ping', 'a', now())",
+        "tailcar_cancel_parts('ping', 'a')",
+        "tailcar_cancel_job('ping', 'a')",
+    ] {
+        execute(&db, &format!("delete from passage; set local search_path = tailcar_outbox; select {write}"))
+            .await;
+        assert!(whole(&db, "select count(*) from passage").await > 0, "{write}");
+    }
+}
+
+#[testkit::test(Empty)]
 async fn nothing_starts_while_a_part_of_the_fence_is_missing_and_either_migrator_restores_it(db: PgPool) {
     installed_before_citus(&db).await;
     let local_run = Pipeline::new().event_queue("audit").run_until(&db, async {}).await;
