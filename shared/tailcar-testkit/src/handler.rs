@@ -25,6 +25,8 @@
 //! }
 //! ```
 
+mod whole;
+
 use std::time::Duration;
 
 use serde_json::Value;
@@ -35,6 +37,7 @@ use tailcar::job::{JobStatus, Message};
 use tailcar::process::time_left::TimeLeft;
 use tailcar::{Handler, Job, JobId, JobRequest, NewJob, ReceivedMessage};
 
+use self::whole::Others;
 use crate::number;
 use crate::queue::{self, ManualQueue};
 
@@ -50,6 +53,7 @@ pub struct HandlerKit<H> {
     /// If set, `deliver_all` delivers only jobs of this type. Other types may share the handler's destination (its queue), but
     /// they have other handlers, and this one would fail their jobs.
     only_type: Option<&'static str>,
+    others: Others,
 }
 
 impl<H: Handler> HandlerKit<H> {
@@ -62,7 +66,7 @@ impl<H: Handler> HandlerKit<H> {
     /// Makes a kit for `handler` on a database that has its tables already, such as for the second handler of a pipeline.
     pub fn beside(db: PgPool, handler: H) -> Self {
         let engine = Engine::new(db.clone(), ManualQueue, handler, Limits::default());
-        Self { db, engine, only_type: None }
+        Self { db, engine, only_type: None, others: Others::default() }
     }
 
     /// Returns the handler under test, so that you can check what its mocks have recorded.
@@ -86,7 +90,7 @@ impl<H: Handler> HandlerKit<H> {
         job
     }
 
-    /// Delivers the job's message once, and returns the job's status afterwards.
+    /// Delivers the job's message once, and returns the job's status afterwards. A job with steps takes one of them.
     ///
     /// The job runs even if it is not due yet, or if an earlier claim still holds it. It does not run while its destination (its
     /// queue) is paused, as after a handler has returned `Failure::Busy`.
@@ -123,7 +127,7 @@ impl<H: Handler> HandlerKit<H> {
 
     /// Delivers the messages of all unfinished jobs of the handler's destination, and returns how many jobs are still unfinished.
     ///
-    /// It repeats that until no job is left, or until a round uses no attempt and changes nothing in the list of unfinished jobs.
+    /// It repeats that until no job is left, or until a round uses no attempt, takes no step and changes nothing in the list of unfinished jobs.
     /// A kit from [`install`](Self::install) delivers only the jobs of the handler's type.
     ///
     /// Scheduled jobs are left out, because a job that schedules its successor would keep this call from ever returning. Use
@@ -188,7 +192,7 @@ impl<H: Handler> HandlerKit<H> {
         let job_type = self.handler().job_type();
         let answered = claim_suspect(&self.db, job_type.destination, &asked, INVOCATION).await.unwrap();
         let claimed: ClaimedJob = answered.job.unwrap_or_else(|| panic!("{job}: {:?}", answered.answer));
-        Job::read(&job_type, claimed).unwrap()
+        Job::read_for(self.handler(), claimed).unwrap()
     }
 
     async fn asked(&self, job: &JobId) -> JobRef {
@@ -214,7 +218,7 @@ impl<H: Handler> HandlerKit<H> {
     }
 
     async fn consume(&self, messages: &[(&str, String)]) {
-        self.engine.run(&queue::event(messages), TimeLeft::lasting(INVOCATION)).await.unwrap();
+        self.engine.run_one_step(&queue::event(messages), TimeLeft::lasting(INVOCATION)).await.unwrap();
     }
 
     /// Ends the job's lease or its wait, so that it can be claimed now.
@@ -236,10 +240,10 @@ impl<H: Handler> HandlerKit<H> {
         .unwrap();
     }
 
-    /// Every unfinished job that is not scheduled, with its number of attempts.
-    async fn unfinished(&self) -> Vec<(JobId, i32)> {
-        let rows: Vec<(String, i32)> = sqlx::query_as(
-            "select job_id, attempt_count from tailcar_outbox.outbox
+    /// Every unfinished job that is not scheduled, with its numbers of steps and attempts.
+    async fn unfinished(&self) -> Vec<(JobId, [i32; 2])> {
+        let rows: Vec<(String, [i32; 2])> = sqlx::query_as(
+            "select job_id, array[step, attempt_count] from tailcar_outbox.outbox
               where destination = $1 and job_type = coalesce($2, job_type)
                 and (status <> 'PENDING' or next_attempt_at <= now())
               order by enqueued_at, job_id",
@@ -249,6 +253,6 @@ impl<H: Handler> HandlerKit<H> {
         .fetch_all(&self.db)
         .await
         .unwrap();
-        rows.into_iter().map(|(id, attempts)| (JobId::try_from(id).unwrap(), attempts)).collect()
+        rows.into_iter().map(|(id, counts)| (JobId::try_from(id).unwrap(), counts)).collect()
     }
 }

@@ -1,6 +1,7 @@
 //! Helpers for testing your Tailcar handlers, and the code that enqueues their jobs, on a real PostgreSQL.
 //!
-//! [`HandlerKit`] runs a handler in the real consumer; see [`handler`] for repeated deliveries and crashes. [`assert_enqueued`]
+//! [`HandlerKit`] runs a handler in the real consumer; see [`handler`] for repeated deliveries and crashes, and
+//! [`HandlerKit::run`] for a job with steps or parts. [`assert_enqueued`]
 //! checks that your code has enqueued a job, and [`published`] lists its events. [`fire_schedule`] fires a stored schedule's next
 //! tick. [`first_attempt`] makes a job for a test without a database.
 //!
@@ -33,4 +34,4 @@ mod schedule;
 pub use enqueued::{assert_enqueued, declare, enqueued, install, published};
 pub use first_attempt::first_attempt;
 pub use handler::HandlerKit;
-pub use schedule::fire_schedule;
+pub use schedule::{at_tick, fire_schedule};

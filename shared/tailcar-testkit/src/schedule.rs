@@ -52,3 +52,10 @@ pub async fn fire_schedule<P: Payload>(db: &PgPool, key: &str) -> JobId {
         .parse()
         .unwrap()
 }
+
+/// Returns the job that a [declared schedule](tailcar::Pipeline::every) enqueues for `tick`, which its handler gets from
+/// [`Job::tick`](tailcar::Job::tick). Pass it to [`HandlerKit::add`](crate::HandlerKit::add) or
+/// [`first_attempt`](crate::first_attempt()).
+pub fn at_tick(payload: impl Payload, tick: impl Into<chrono::DateTime<chrono::Utc>>) -> tailcar::JobRequest {
+    payload.key(tailcar::job::tick::key(tick.into(), 1))
+}

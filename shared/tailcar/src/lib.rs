@@ -66,7 +66,7 @@
 //!
 //! # Features
 //!
-//! An item that needs a feature names it. Without any feature, the crate only enqueues, cancels, looks up, publishes and stores schedules.
+//! An item that needs a feature names it. Without any feature, the crate only enqueues, cancels, looks up, awaits, publishes and stores schedules.
 //!
 //! | feature | on by default | adds |
 //! |---|---|---|

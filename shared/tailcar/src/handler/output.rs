@@ -12,7 +12,7 @@ use sqlx::PgConnection;
 
 use super::{Failure, FinishMode, Handler, Job};
 use crate::attempt::output::Output;
-use crate::job::{JobType, Payload, Progress, Returns, Steps, payload};
+use crate::job::{JobType, Progress, Returns, Steps, payload};
 
 /// What the handler of a job type with [`Steps`] returns. `R` is the type's [result](Returns), if it declares one.
 ///
@@ -112,7 +112,7 @@ pub trait Yields<T, Kind> {
 }
 
 #[diagnostic::do_not_recommend]
-impl<P: Payload> Yields<(), NoResult> for P {
+impl<P> Yields<(), NoResult> for P {
     const OUTPUTS: Outputs = Outputs::NONE;
 
     fn output((): &()) -> Result<Option<Output>, Failure> {

@@ -10,7 +10,8 @@ use tokio::time::timeout;
 
 /// A signal that is set when an attempt should end. [`Job::stop_signal`](crate::Job::stop_signal) returns it.
 ///
-/// Once a handler has found it set, the attempt cannot complete its job, whatever the handler returns. It can still commit a step.
+/// Once a handler has found it set, the attempt cannot complete its job, whatever the handler returns. It can still
+/// commit a step.
 #[derive(Clone, Debug)]
 pub struct StopSignal(Stop);
 

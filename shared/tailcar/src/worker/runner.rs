@@ -19,6 +19,7 @@ use crate::attempt::finish::{self, Completion};
 use crate::attempt::{Attempt, Unfinished};
 use crate::handler::Dispatch;
 use crate::handler::mode::Writes;
+use crate::job::wake::wake_in_background;
 use crate::pipeline::router::Router;
 use crate::process::telemetry::Chain;
 
@@ -67,6 +68,10 @@ impl Runner {
             } else {
                 Taken::Answered(MessageAction::Delete)
             };
+            // A relay that runs on demand may have exited while this worker ran the step, and has to send the new message.
+            if !matches!(taken, Taken::Claimed(..)) {
+                wake_in_background();
+            }
         }
     }
 
