@@ -196,7 +196,6 @@ class Tasks(TestCase):
         run_queued(pipeline)
 
         self.assertEqual(seen, [(result.id, "READY", []), (result.id, "RUNNING", []), (result.id, "FAILED", [ValueError])])
-        self.assertRaisesMessage(NotImplementedError, "does not store task results", result.refresh)
 
     def test_each_attempt_signals_its_end_once_however_it_ends(self):
         def note(task_result, **_):

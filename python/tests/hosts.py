@@ -19,7 +19,8 @@ db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
 due = "update tailcar_outbox.outbox set next_attempt_at = now() where status = 'RETRY'"
 send = "update tailcar_outbox.outbox set sent_at = now(), send_at = null where sent_at is null and not is_parked"
 body = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)"
-while rows := db.execute(due) and sorted(db.execute(f"{send} returning destination, sequence, job_id, {body}")):
+release = "select tailcar_outbox.tailcar_admit(destination) from tailcar_outbox.job_waiting"
+while rows := db.execute(f"{due}; {release}") and sorted(db.execute(f"{send} returning destination, sequence, job_id, {body}")):
     for destination, batch in itertools.groupby(rows, lambda row: row[0]):
         records = [{"messageId": job_id, "body": body} for _, _, job_id, body in batch]
         consumer(f"{destination}-consumer")({"Records": records}, types.SimpleNamespace(get_remaining_time_in_millis=lambda: 90000))

@@ -54,6 +54,13 @@ class Outbox:
             [job_id],
         ).fetchone()
 
+    def release(self):
+        """As the relay: releases the parents whose parts have ended."""
+        self.db.execute("select tailcar_outbox.tailcar_admit(destination) from tailcar_outbox.job_waiting")
+
+    def rows(self):
+        return self.value("select array(select job_id from effect order by id)")
+
     def pass_time(self):
         """Ends every wait, pause and lease, except that of a job whose row is locked."""
         self.db.execute("""update tailcar_outbox.outbox set next_attempt_at = now(), lease_until = lease_until - interval '1 hour'

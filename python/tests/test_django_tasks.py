@@ -86,6 +86,12 @@ def test_tasks_are_listed_and_run_inside_a_test_case(manage):
     assert "Ran 22 tests" in manage("test", "shop")
 
 
+def test_tasks_have_results_steps_and_parts(manage, tmp_path):
+    shutil.copy(HERE / "django_result_cases.py", tmp_path / "shop/test_results.py")
+
+    assert "Ran 13 tests" in manage("test", "shop.test_results")
+
+
 def test_migrate_installs_as_the_assumed_role_and_later_applies_what_is_missing(manage, outbox, tmp_path):
     name = outbox.db.info.dbname
     outbox.db.execute(f'create role "{name} owner"; alter database {name} owner to "{name} owner"')

@@ -149,7 +149,7 @@ def test_many_jobs_have_the_rows_that_each_has_alone(outbox, transaction):
 
 @pytest.fixture
 def parts_of_three(monkeypatch):
-    monkeypatch.setattr("tailcar._enqueuing.request.PART_JOBS_MAX", 3)
+    monkeypatch.setattr("tailcar._enqueuing.request.SLICE_JOBS_MAX", 3)
 
 
 def written(outbox):

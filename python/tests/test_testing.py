@@ -160,3 +160,40 @@ def test_async_test_that_is_cancelled_cancels_what_it_waits_for(tailcar_jobs, ou
     asyncio.run(test())
 
     assert seen == (["exited"] if hanging == "handler" else [])
+
+
+def test_job_can_have_a_key_a_group_or_a_tick(tailcar_jobs, outbox):
+    pipeline, seen, tick = tailcar.Pipeline(), [], datetime(2027, 1, 4, 9, tzinfo=timezone(timedelta(hours=9)))
+    pipeline.external(WORK)(lambda job: seen.append((job.key, job.group, job.tick)))
+    jobs = tailcar_jobs(pipeline, outbox.url)
+
+    for _ in range(2):
+        jobs.run(WORK, Work(), key="a", group="acme")
+    jobs.run(WORK, Work(), tick=tick)
+
+    assert seen == [("a", "acme", None), ("cron:2027-01-04T00:00:00Z", None, tick)]
+
+
+@pytest.mark.parametrize("error", [tailcar.Later, tailcar.Busy, tailcar.GroupBusy, tailcar.Retry])
+def test_job_that_waits_can_be_run_at_once(tailcar_jobs, outbox, error):
+    pipeline, errors = tailcar.Pipeline(), [error(after=timedelta(hours=1))]
+    pipeline.limit("work", concurrency=1)
+
+    @pipeline.external(WORK)
+    def handle(_):
+        if errors:
+            raise errors.pop()
+
+    jobs = tailcar_jobs(pipeline, outbox.url)
+    jobs.run(WORK, Work(), group="acme")
+
+    assert (jobs.run_queued(), [each.state for each in jobs.run_retries()]) == ([], ["succeeded"])
+
+
+def test_job_that_never_ends_fails_its_test(tailcar_jobs, outbox, monkeypatch):
+    monkeypatch.setattr("tailcar._kit.STEPS_MAX", 5)
+    pipeline, endless = tailcar.Pipeline(), tailcar.JobType("work", Work, checkpoint=int)
+    pipeline.external(endless)(lambda _: tailcar.Continue(0))
+
+    with pytest.raises(tailcar.Error, match="has not ended after 5 steps"):
+        tailcar_jobs(pipeline, outbox.url).run(endless, Work())

@@ -51,6 +51,34 @@ def other_payload(job: tailcar.Job[int]) -> None: ...
 @pipeline.transaction(mail)  # type: ignore[arg-type]
 def other_db(job: tailcar.Job[Mail], session: str) -> None: ...
 
+count = tailcar.JobType("count", Mail, result=str, checkpoint=int)
+annotated: tailcar.JobType[Mail] = mail
+pipeline.on_failure(count, annotated)
+
+@pipeline.transaction(count)
+def count_plain(job: tailcar.Job[Mail, int], session: Session) -> str | tailcar.Continue[int]:
+    return "done" if job.checkpoint else tailcar.Continue(1, progress=(1, None))
+
+@pipeline.external(count)
+async def count_async(job: tailcar.Job[Mail]) -> str:
+    return job.idempotency_key
+
+@pipeline.external(count)  # type: ignore[arg-type]
+def no_result(job: tailcar.Job[Mail]) -> None: ...
+
+@pipeline.external(count)  # type: ignore[arg-type]
+def other_checkpoint(job: tailcar.Job[Mail]) -> tailcar.Continue[str]:
+    return tailcar.Continue("a")
+
+@pipeline.external(mail)  # type: ignore[arg-type]
+def undeclared_checkpoint(job: tailcar.Job[Mail]) -> tailcar.Continue[int]:
+    return tailcar.Continue(1)
+
+def result(session: Session) -> str | None:
+    status = count.status(session, "key")
+    wrong: int | None = status.result if status else None  # type: ignore[assignment]
+    return status.result if status else None
+
 async def test(job: tailcar.Job[Mail], other: tailcar.Job[int], session: Session, async_session: AsyncSession) -> None:
     await send(job)
     asyncio.run(send(job, server="fake"))

@@ -21,9 +21,11 @@ The private modules fall into five groups:
 
 from ._connections.login import connection_parameters
 from ._enqueuing.events import publish, publish_async
-from ._enqueuing.job_type import JobState, JobType
+from ._enqueuing.job_type import JobType
+from ._enqueuing.parts import add_parts, add_parts_async
 from ._enqueuing.request import Enqueued, JobRequest, enqueue_all, enqueue_all_async
 from ._enqueuing.schedule import Schedule
+from ._enqueuing.status import JobState, Parts, Progress, Status
 from ._enqueuing.trace import trace_with
 from ._enqueuing.wake import wake, wake_async
 from ._errors import (
@@ -31,6 +33,7 @@ from ._errors import (
     Conflict,
     Error,
     GroupBusy,
+    InvalidParts,
     InvalidSchedule,
     Later,
     PayloadError,
@@ -42,31 +45,39 @@ from ._errors import (
 from ._handler import Death, Job
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
+from ._running.output import Continue
 from ._running.stop import StopSignal, stop_signal
 from ._running.strays import outside_transaction
 
 __all__ = [
     "Busy",
     "Conflict",
+    "Continue",
     "Death",
     "Enqueued",
     "Error",
     "GroupBusy",
+    "InvalidParts",
     "InvalidSchedule",
     "Job",
     "JobRequest",
     "JobState",
     "JobType",
     "Later",
+    "Parts",
     "PayloadError",
     "Permanent",
     "Pipeline",
+    "Progress",
     "ReceivedMessage",
     "Retry",
     "Schedule",
     "SchemaTooOld",
+    "Status",
     "StopSignal",
     "Uncommitted",
+    "add_parts",
+    "add_parts_async",
     "connection_parameters",
     "enqueue_all",
     "enqueue_all_async",

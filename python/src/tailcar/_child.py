@@ -92,7 +92,7 @@ def _log_in(loaded: _app.Loaded) -> Fetch:
 
 
 def _import_the_rest(pipeline: Pipeline[Any]) -> None:
-    """Builds the pydantic validators of all payload classes now, instead of at their first job.
+    """Builds the pydantic validators of all payloads, results and checkpoints now, instead of at their first job.
 
     Otherwise each forked process would repeat that work, and a thread would spend part of its first job's timeout on it.
     """
@@ -100,7 +100,8 @@ def _import_the_rest(pipeline: Pipeline[Any]) -> None:
     for handler in pipeline._handlers.values():
         # If pydantic refuses a payload class, only the jobs of that type should fail, and not the start of the process.
         with suppress(Exception):
-            _ = handler.job_type._codec._adapter
+            job_type = handler.job_type
+            _ = job_type._codec._adapter, [codec.adapter for codec in (job_type._result, job_type._checkpoint) if codec]
 
 
 if __name__ == "__main__":

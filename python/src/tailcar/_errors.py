@@ -8,6 +8,7 @@ UNDEFINED_FUNCTION = "42883"
 UNDEFINED_SETTING = "42704"
 UNDEFINED_SCHEMA = "3F000"
 CLAIM_LOST = "TC001"
+UNIQUE_VIOLATION, INVALID_PARAMETER = "23505", "22023"
 
 
 class Error(Exception):
@@ -20,6 +21,10 @@ class PayloadError(Error, ValueError):
 
 class Conflict(Error):
     """The request differs from the job with its key, or your service has cancelled that job. The transaction can go on."""
+
+
+class InvalidParts(Error):
+    """The database has refused a job's parts, and so has aborted the transaction. `__cause__` is your driver's error."""
 
 
 class InvalidSchedule(Error, ValueError):
@@ -75,7 +80,7 @@ class GroupBusy(_Wait):
 
 
 class Unrunnable(Later):
-    """This release cannot read the job's payload. Its handler has not started, so the job waits for a release that can."""
+    """This release cannot read the job's payload or checkpoint. The job has not started, and waits for a release that can."""
 
 
 class Blocked(Exception):
@@ -117,15 +122,30 @@ def explaining_old_schema() -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        # SQLAlchemy may have flushed the service's own statements first, and an error in those says nothing about the outbox.
-        statement = getattr(error, "statement", None)
-        is_ours = statement is None or "tailcar_outbox." in statement
-        if is_ours and sqlstate(error) in (UNDEFINED_FUNCTION, UNDEFINED_SETTING, UNDEFINED_SCHEMA):
+        if _is_ours(error) and sqlstate(error) in (UNDEFINED_FUNCTION, UNDEFINED_SETTING, UNDEFINED_SCHEMA):
             raise SchemaTooOld(
                 "the database has no outbox, or one that is older than this library: run `tailcar migrate` or deploy the stack, "
                 "with a tailcar-cli at least as new as the library"
             ) from error
         raise
+
+
+@contextmanager
+def explaining_refused_parts() -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:
+        if _is_ours(error) and sqlstate(error) in (UNIQUE_VIOLATION, INVALID_PARAMETER):
+            # The innermost error is the server's, without what an ORM has added.
+            *_, of_server = causes(error)
+            raise InvalidParts(str(of_server).partition("\n")[0]) from error
+        raise
+
+
+def _is_ours(error: Exception) -> bool:
+    # SQLAlchemy may have flushed the service's own statements first, and an error in those says nothing about the outbox.
+    statement = getattr(error, "statement", None)
+    return statement is None or "tailcar_outbox." in statement
 
 
 def lost_rows(how: str) -> Permanent:

@@ -7,13 +7,18 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from types import EllipsisType
-from typing import Any, Generic, Literal, TypeVar, get_args
+from typing import Any, Generic, Literal, get_args
+
+from typing_extensions import TypeVar
 
 from ._enqueuing.job_type import JobType, whole_seconds
+from ._enqueuing.status import Parts
 from ._running import attempt as _attempt
 from ._running.forks import ending_forks
+from ._running.output import Output, output_of
 
 P = TypeVar("P")
+C = TypeVar("C", default=Any)
 
 Isolation = Literal["read committed", "repeatable read", "serializable"]
 # The isolation levels, ordered from the weakest to the strictest.
@@ -38,16 +43,16 @@ class Death:
 
 
 @dataclass(frozen=True)
-class Job(Generic[P]):
+class Job(Generic[P, C]):
     """The job that a handler is called with: its payload, and facts about this attempt."""
 
     id: str
-    """The job's id. It is the same in every attempt, so it is a good idempotency key for other services."""
+    """The job's id. It is the same in every attempt and step."""
     payload: P
     key: str | None
     """The first 256 characters of the key with which the job was enqueued, if it has one."""
     attempt: int
-    """The number of this attempt, counted from 1."""
+    """The number of this attempt, counted from 1 in each step."""
     max_attempts: int
     deferrals: int
     """How often the handler has raised `Later`, `Busy` or `GroupBusy` for this job."""
@@ -63,13 +68,26 @@ class Job(Generic[P]):
     """The header of the trace in which the job was enqueued. See `trace_with`."""
     death: Death | None = field(default=None, compare=False)
     """Which job has died and why, if `Pipeline.on_failure` has enqueued this job in response. Otherwise it is `None`."""
+    checkpoint: C | None = field(default=None, compare=False)
+    """What the previous step has passed to `Continue`. It is `None` in the first step."""
+    step: int = field(default=0, compare=False)
+    """How many steps the job has committed."""
+    parent_id: str | None = field(default=None, compare=False)
+    """The id of the job whose part this is."""
+    parts: Parts | None = field(default=None, compare=False)
+    """How this job's parts have ended, if it was enqueued with parts."""
+
+    @property
+    def idempotency_key(self) -> str:
+        """A key for other services, which is the same in every attempt of a step. In the first step it is the job's id."""
+        return f"{self.id}-{self.step}" if self.step else self.id
 
 
 @dataclass(frozen=True)
 class Handler:
     """A user's function together with its job type and options. Creating it checks that the function can be a handler."""
 
-    job_type: JobType[Any]
+    job_type: JobType[Any, Any, Any]
     function: Callable[..., object]
     has_transaction: bool
     isolation: Isolation | None = None
@@ -111,7 +129,7 @@ class Handler:
             raise self._yields()
         if inspect.isawaitable(returned):
             return _attempt.finish_async(returned)
-        _attempt.finish()
+        _attempt.finish(returned)
         return returned
 
     def describe(self) -> dict[str, object]:
@@ -125,6 +143,13 @@ class Handler:
 
     def check_payload(self, job: Job[Any]) -> None:
         """Raises `PayloadError` if the payload has been decoded, but the user's function cannot be called with it."""
+
+    def output_of(self, returned: object) -> Output | None:
+        return output_of(self.job_type, returned)
+
+    def result_of(self, stored: str) -> object:
+        """Reads the result that `output_of` has written, for a test."""
+        return self.job_type._result and self.job_type._result.decode(stored)
 
     def report_death(self, record: logging.LogRecord) -> None:
         """Receives the log record of a job's death, for a framework such as Django that has its own way to notify people."""

@@ -30,6 +30,8 @@ log = logging.getLogger("tailcar")
 # `tailcar run` is killed, its jobs cannot run again until their leases have expired.
 LEASE_MARGIN_SECONDS = 1.0
 EXIT_SECONDS = 2.0
+# Other batches wait for this process, so it does not follow a job's steps for long.
+FOLLOW_SECONDS = 2.0
 
 
 def main(task: str, app: str = "") -> None:
@@ -93,6 +95,7 @@ def _consume(app: str, responses: TextIO) -> None:
     _output.start(app)
     pipeline._driver._follow(login := Login(variables, ask_django))
     consumer = Consumer(pipeline, login.parameters)
+    consumer.follows_steps_for = FOLLOW_SECONDS
     _green.warn_of_async(pipeline._handlers.values(), side_by_side=bool(pipeline._batch_concurrency))
     started: set[str] = set()
     while True:

@@ -3,22 +3,22 @@
 import json
 import subprocess
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from typing import Any
 
 from ._command import find_command
-from ._enqueuing.job_type import JobState, JobType
+from ._enqueuing.job_type import JobType
+from ._enqueuing.status import JobState
 from ._errors import Error
 from ._pipeline import Pipeline
 
-STATE = "select tailcar_outbox.tailcar_job_state(%s)"
 # The message that the relay would send for a row of the table `outbox`.
 MESSAGE = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)"
 # Makes a job due at once, even if a concurrency or rate limit on its group holds it back. In production a relay or a worker lets
 # such a job start when the limit allows, but a test has neither.
 UNPARK = """update tailcar_outbox.outbox set next_attempt_at = now(), is_parked = false, send_at = now()
-             where job_id = %s returning job_id"""
+             where job_id = %s and status <> 'CLAIMED' returning job_id"""
 # Registers the pipeline's job types in the database, as the `tailcar` command does in production. The database reads these rows to
 # find out which `on_failure` job to enqueue when a job dies.
 DECLARE = """insert into tailcar_outbox.tailcar_job_type (job_type, destination, max_attempts, backoff_base, backoff_cap, schedules,
@@ -59,6 +59,9 @@ class Outcome:
     state: JobState
     error: BaseException | None
     """The exception that the job's handler raised, if any."""
+    id: str = field(default="", compare=False)
+    result: Any = field(default=None, compare=False)
+    """What the handler has returned, if the job has succeeded and its type declares a result."""
 
 
 def declarations(pipeline: Pipeline[Any]) -> str:
@@ -68,7 +71,7 @@ def declarations(pipeline: Pipeline[Any]) -> str:
     return json.dumps([handler.describe() | {"failure_type": failure_types.get(name)} for name, handler in handlers])
 
 
-def fire(first_row: Callable[[str, list[object]], Sequence[Any]], job_type: JobType[Any], key: str) -> datetime:
+def fire(first_row: Callable[[str, list[object]], Sequence[Any]], job_type: JobType[Any, Any, Any], key: str) -> datetime:
     """Enqueues the job of a stored schedule's next tick, and returns that tick. `first_row` runs a statement."""
     if not (schedule := first_row(SCHEDULE, [job_type.name, key])):
         raise Error(f"{job_type.name} has no schedule with the key {key!r}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import json
 import sys
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
@@ -18,40 +18,46 @@ from ._received import ReceivedMessage
 from ._running import lifespan as _lifespan
 from ._running.hook import Hook
 from ._running.lifespan import MakeLifespan
+from ._running.output import Continue
 
 if TYPE_CHECKING:
     import psycopg
 
 P = TypeVar("P")
+R = TypeVar("R")
+C = TypeVar("C")
 Db = TypeVar("Db")
 AsyncDb = TypeVar("AsyncDb")
 
-PROTOCOL = 9
+PROTOCOL = 10
 """The version of the pipeline's description and of a worker's messages. It must equal the CLI's `foreign::PROTOCOL`."""
 
-# These keep a handler's own type through its decorator, so that a test can call it, await it, or pass an optional argument.
+# This keeps a handler's own type through its decorator, so that a test can call it, await it, or pass an optional argument.
 More = ParamSpec("More")
-Returned = TypeVar("Returned", bound=Awaitable[None] | None)
-Awaited = TypeVar("Awaited", bound=Awaitable[None])
 H = TypeVar("H", bound=Hook)
 
 
-class ExternalDecorator(Protocol[P]):
-    def __call__(
-        self, function: Callable[Concatenate[Job[P], More], Returned], /
-    ) -> Callable[Concatenate[Job[P], More], Returned]: ...
-
-
-class TransactionDecorator(Protocol[P, Db]):
+# `R` is what the handler returns here: its type's result, or also `Continue` if that declares a checkpoint.
+class ExternalDecorator(Protocol[P, C, R]):
     @overload
-    def __call__(
-        self, function: Callable[Concatenate[Job[P], Db, More], None], /
-    ) -> Callable[Concatenate[Job[P], Db, More], None]: ...
+    def __call__(self, function: Callable[Concatenate[Job[P, C], More], R], /) -> Callable[Concatenate[Job[P, C], More], R]: ...
 
     @overload
     def __call__(
-        self, function: Callable[Concatenate[Job[P], AsyncDb, More], Awaited], /
-    ) -> Callable[Concatenate[Job[P], AsyncDb, More], Awaited]: ...
+        self, function: Callable[Concatenate[Job[P, C], More], Awaitable[R]], /
+    ) -> Callable[Concatenate[Job[P, C], More], Coroutine[Any, Any, R]]: ...
+
+
+class TransactionDecorator(Protocol[P, C, R, Db]):
+    @overload
+    def __call__(
+        self, function: Callable[Concatenate[Job[P, C], Db, More], R], /
+    ) -> Callable[Concatenate[Job[P, C], Db, More], R]: ...
+
+    @overload
+    def __call__(
+        self, function: Callable[Concatenate[Job[P, C], AsyncDb, More], Awaitable[R]], /
+    ) -> Callable[Concatenate[Job[P, C], AsyncDb, More], Coroutine[Any, Any, R]]: ...
 
 
 class Pipeline(Generic[Db]):
@@ -90,16 +96,27 @@ class Pipeline(Generic[Db]):
         self._handlers: dict[str, Handler] = {}
         self._batch_concurrency: dict[str, int] = {}
         self._for_workers: set[str] = set()
+        self._reserved: dict[str, int] = {}
         self._hook: Hook | None = None
         self._schedules: list[dict[str, object]] = []
         self._limits: list[dict[str, object]] = []
         self._failure_jobs: list[dict[str, str]] = []
         self._subscriptions: list[dict[str, str]] = []
 
+    @overload
     def transaction(
-        self, job_type: JobType[P], *, isolation: Isolation | None = None, timeout: Timeout = ...
-    ) -> TransactionDecorator[P, Db]:
+        self, job_type: JobType[P, R, None], *, isolation: Isolation | None = None, timeout: Timeout = ...
+    ) -> TransactionDecorator[P, None, R, Db]: ...
+
+    @overload
+    def transaction(
+        self, job_type: JobType[P, R, C], *, isolation: Isolation | None = None, timeout: Timeout = ...
+    ) -> TransactionDecorator[P, C, R | Continue[C], Db]: ...
+
+    def transaction(self, job_type: JobType[Any, Any, Any], *, isolation: Isolation | None = None, timeout: Timeout = ...) -> Any:
         """Decorates a handler `(job, db)`. What it writes through `db` commits with the job's completion, or not at all.
+
+        It returns the type's result if that declares one, or `Continue` to commit a step.
 
         With SQLAlchemy or Django the handler may be async. `isolation` replaces the level of the service's engine or database.
         After `timeout` the handler is stopped, which costs its job an attempt. Without one, a worker stops it after 15 minutes, and
@@ -115,7 +132,13 @@ class Pipeline(Generic[Db]):
         _require_job_type(job_type)
         return add
 
-    def external(self, job_type: JobType[P], *, timeout: Timeout = ...) -> ExternalDecorator[P]:
+    @overload
+    def external(self, job_type: JobType[P, R, None], *, timeout: Timeout = ...) -> ExternalDecorator[P, None, R]: ...
+
+    @overload
+    def external(self, job_type: JobType[P, R, C], *, timeout: Timeout = ...) -> ExternalDecorator[P, C, R | Continue[C]]: ...
+
+    def external(self, job_type: JobType[Any, Any, Any], *, timeout: Timeout = ...) -> Any:
         """Decorates a handler `(job)` whose effects are outside the database, and happen at least once. It may be async."""
 
         def add(function: Any) -> Any:
@@ -141,7 +164,7 @@ class Pipeline(Generic[Db]):
         self._hook = hook
         return hook
 
-    def every(self, schedule: str, job_type: JobType[P], payload: P, *, group: str | None = None) -> None:
+    def every(self, schedule: str, job_type: JobType[P, Any, Any], payload: P, *, group: str | None = None) -> None:
         """Enqueues a job at each tick of a cron expression, such as `0 3 * * *` or `CRON_TZ=Europe/Berlin 0 3 * * MON-FRI`."""
         self._schedule(schedule, job_type, payload, group, _place_of_caller(), sees_tick=True)
 
@@ -152,7 +175,7 @@ class Pipeline(Generic[Db]):
         concurrency: int | None = None,
         in_order: bool = False,
         latest: tuple[timedelta, timedelta] | None = None,
-        replaces: Sequence[JobType[Any]] | None = None,
+        replaces: Sequence[JobType[Any, Any, Any]] | None = None,
         group_rate: tuple[int, timedelta] | None = None,
         destination_rate: tuple[int, timedelta] | None = None,
     ) -> None:
@@ -175,7 +198,17 @@ class Pipeline(Generic[Db]):
             raise ValueError(f"batch concurrency must be an integer between 1 and 1000, not {jobs!r}")
         self._batch_concurrency[str(destination)] = jobs
 
-    def on_failure(self, job_type: JobType[Any], failure_type: JobType[Any]) -> None:
+    def reserve(self, destination: str, jobs: int) -> None:
+        """Makes a worker keep a process or thread free for each of `jobs` jobs of an urgent `destination`.
+
+        The worker refuses to start if that would leave the other destinations none. On Lambda each destination has a function of
+        its own, and needs no reservation.
+        """
+        if type(jobs) is not int or not 1 <= jobs <= 1000:
+            raise ValueError(f"the jobs to reserve must be an integer between 1 and 1000, not {jobs!r}")
+        self._reserved[str(destination)] = jobs
+
+    def on_failure(self, job_type: JobType[Any, Any, Any], failure_type: JobType[Any, Any, Any]) -> None:
         """Enqueues a *failure job* of `failure_type` whenever a job of `job_type` dies, even of a crash or an expiry.
 
         The failure job has the dead job's payload, and `job.death` says why that job has died. A cancelled or stale job gets no
@@ -186,7 +219,7 @@ class Pipeline(Generic[Db]):
             raise TypeError(f"on_failure expects two JobTypes, not {job_type!r} and {failure_type!r}")
         self._add_failure_job(job_type.name, failure_type.name, _place_of_caller())
 
-    def receive(self, queue: str, job_type: JobType[ReceivedMessage]) -> None:
+    def receive(self, queue: str, job_type: JobType[ReceivedMessage, Any, Any]) -> None:
         """Turns each message of another service's SQS queue into a job of `job_type`. A repeated message makes no second job.
 
         `queue` is your name for the queue. A stack gets a parameter for its ARN, `tailcar worker` takes its URL in
@@ -205,7 +238,7 @@ class Pipeline(Generic[Db]):
         self._for_workers.add(str(destination))
 
     def _schedule(
-        self, schedule: str, job_type: JobType[P], payload: P, group: str | None, place: str, *, sees_tick: bool = False
+        self, schedule: str, job_type: JobType[P, Any, Any], payload: P, group: str | None, place: str, *, sees_tick: bool = False
     ) -> None:
         text, unset_fields = job_type._codec.encode(payload)
         self._schedules.append(
@@ -243,6 +276,7 @@ class Pipeline(Generic[Db]):
             "event_queues": self._event_queues,
             "limits": self._limits,
             "for_workers": sorted(self._for_workers),
+            "reserved": self._reserved,
             "failure_jobs": self._failure_jobs,
             "subscriptions": self._subscriptions,
         }

@@ -7,7 +7,6 @@ def test_credit_is_given_once(tailcar_jobs, database_url):
 
 import asyncio
 import atexit
-import dataclasses
 import json
 import subprocess
 import uuid
@@ -20,16 +19,18 @@ from functools import cache, partial
 from typing import Any, Protocol, TypeVar
 
 import pytest
+from typing_extensions import Unpack
 
 from ._command import HAS_PROTOCOL, find_command
 from ._connections.driver import Psycopg
 from ._connections.login import of_url
 from ._consumer.consumer import Consumer
 from ._enqueuing.job_type import JobType
-from ._enqueuing.request import enqueuing
-from ._errors import Error
+from ._enqueuing.request import JobRequest, enqueuing
+from ._errors import Error, explaining_refused_parts
 from ._handler import Handler
-from ._outcome import DECLARE, MESSAGE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations, fire
+from ._kit import Delivered, Kit, Options, request
+from ._outcome import DECLARE, PUBLISHED, Outcome, PublishedEvent, declarations, fire
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
 from ._running.claim import Claim
@@ -47,12 +48,6 @@ T = TypeVar("T")
 # A handler has as much time in a test as a consumer has by default in a deployed stack.
 TIMEOUT_SECONDS = 45
 IS_IN_PRODUCTION = "select exists (select from tailcar_outbox.tailcar_runner where not is_local)"
-QUEUED = f"""select job_id, {MESSAGE}, destination
-              from tailcar_outbox.outbox
-             where status = 'PENDING' and next_attempt_at <= now()
-               and job_type = any(%s::text[]) and job_id <> all(%s::text[])
-             order by sequence
-             limit 1"""
 END_LEASE = "update tailcar_outbox.outbox set lease_until = now() where job_id = %s and status = 'CLAIMED'"
 CLEAR = "".join(f"delete from tailcar_outbox.{name};" for name in ("job", "integration_event", "lane", "tailcar_stored_schedule"))
 
@@ -75,29 +70,20 @@ class Jobs:
     async def __aexit__(self, *_: object) -> None:
         await self._async._close()
 
-    def run(self, job_type: JobType[P], payload: P) -> Outcome:
-        """Enqueues a job, and delivers it."""
-        return self._deliver(job_type, self._enqueue(job_type, payload))
+    def run(self, job_type: JobType[P, Any, Any], payload: P, **options: Unpack[Options]) -> Outcome:
+        """Enqueues a job, and runs it to its end: first its parts, and then each of its steps.
 
-    def deliver_twice(self, job_type: JobType[P], payload: P) -> Outcome:
-        """Like `run`, but delivers its message twice, as SQS may."""
-        job_id = self._enqueue(job_type, payload)
-        first = self._deliver(job_type, job_id)
-        return dataclasses.replace(self._deliver(job_type, job_id), error=first.error)
+        The options are `key`, `group`, `parts` and `dead_parts`, as in `JobType.enqueue`, and a periodic job's `tick`.
+        """
+        return self._kit(self._deliver).run(self._enqueue(request(job_type, payload, options)))
 
-    def crash_and_retry(self, job_type: JobType[P], payload: P) -> Outcome:
-        """Like `run`, but crashes just before the job's commit, and delivers it again. So the handler runs twice."""
-        job_id = self._enqueue(job_type, payload)
-        self._consumer.crashes = True
-        try:
-            return self._deliver(job_type, job_id)
-        except _Crash:
-            # Close the connection as a real crash would, so that temporary tables, locks and settings do not reach the retry.
-            self._consumer.database.close()
-        finally:
-            self._consumer.crashes = False
-        self._consumer.database.call(END_LEASE, [job_id], patience=0)
-        return self._deliver(job_type, job_id)
+    def deliver_twice(self, job_type: JobType[P, Any, Any], payload: P, **options: Unpack[Options]) -> Outcome:
+        """Like `run`, but delivers each message twice, as SQS may."""
+        return self._kit(self._deliver_twice).run(self._enqueue(request(job_type, payload, options)))
+
+    def crash_and_retry(self, job_type: JobType[P, Any, Any], payload: P, **options: Unpack[Options]) -> Outcome:
+        """Like `run`, but crashes just before each commit, and delivers the message again. So each step and part runs twice."""
+        return self._kit(self._crash_and_retry).run(self._enqueue(request(job_type, payload, options)))
 
     def receive(
         self,
@@ -123,55 +109,74 @@ class Jobs:
         attributes = dict(attributes or {})
         id = attributes.get("tailcar_event_id") or id or str(uuid.uuid4())
         message = ReceivedMessage(body, attributes, id, topic, subject, sent_at or datetime.now(timezone.utc))
-        job_id = self._enqueue(job_type, message, key=f"{queue}:{message.id}", group=group)
-        self._consumer.database.call(UNPARK, [job_id], patience=0)
-        return self._deliver(job_type, job_id)
+        job = job_type.job(message, key=f"{queue}:{message.id}", group=group, ignore_conflict=True)
+        return self._kit(self._deliver).run(self._enqueue(job))
 
     def published(self, queue: str) -> list[PublishedEvent]:
         """Returns the committed integration events for `queue`, oldest first."""
         [events] = self._consumer.database.call(PUBLISHED, [queue], patience=0)
         return [PublishedEvent(*fields) for fields in json.loads(events)]
 
-    def fire_schedule(self, job_type: JobType[Any], key: str) -> datetime:
+    def fire_schedule(self, job_type: JobType[Any, Any, Any], key: str) -> datetime:
         """Enqueues the job of a stored schedule's next tick for `run_queued`, and returns that tick. Each call takes the next."""
         return fire(partial(self._consumer.database.call, patience=0), job_type, key)
 
-    def run_queued(self) -> list[Outcome]:
-        """Delivers each job that is due and has never run, oldest first, and then the jobs that those enqueue.
+    def run_queued(self, *, steps: int | None = None) -> list[Outcome]:
+        """Runs each job that is due and has not failed, oldest first, and then the jobs that those enqueue or release.
 
-        Limits are ignored.
+        A job runs to its end, or for at most `steps` steps. Limits are ignored.
         """
-        outcomes: dict[str, Outcome] = {}
-        while row := self._consumer.database.call(QUEUED, [list(self._pipeline._handlers), list(outcomes)], patience=0):
-            job_id, message, destination = row
-            self._consumer.database.call(UNPARK, [job_id], patience=0)
-            outcomes[job_id] = self._deliver_message(destination, job_id, message)
-        return list(outcomes.values())
+        return self._kit(self._deliver).run_queued(steps=steps)
+
+    def run_retries(self) -> list[Outcome]:
+        """Like `run_queued`, but first runs each job that waits for a retry or has snoozed, however long it has to wait."""
+        return self._kit(self._deliver).run_retries()
+
+    def redrive(self, job_type: JobType[Any, Any, Any] | None = None) -> list[Outcome]:
+        """Like `run_queued`, but first redrives the dead jobs, or those of one type. A released parent's parts stay dead."""
+        return self._kit(self._deliver).redrive(job_type.name if job_type else None)
 
     def clear(self) -> None:
         """Deletes all jobs, events, schedules and pauses. A tool that empties your own tables does not touch the outbox's."""
         self._consumer.database.connection().execute(CLEAR)
 
-    def _enqueue(self, job_type: JobType[P], payload: P, key: str | None = None, group: str | None = None) -> str:
-        if job_type.name not in self._pipeline._handlers:
-            raise Error(f"the pipeline has no handler for {job_type.name} jobs")
-        call = enqueuing([job_type.job(payload, key=key, group=group, ignore_conflict=True)])
-        return call.read(self._consumer.database.call(call.in_percent_style(), call.parameters, patience=0))[0].id
+    def _kit(self, deliver: Callable[[str, str, str], Delivered]) -> Kit:
+        return Kit(self._pipeline, partial(self._consumer.database.call, patience=0), deliver)
 
-    def _deliver(self, job_type: JobType[P], job_id: str) -> Outcome:
-        ids = {"event_id": f"{job_type.name}:{job_id}:0", "event_type": job_type.name, "job_id": job_id}
-        message = json.dumps({"version": 1, **ids, "redrive_generation": 0})
-        return self._deliver_message(job_type.destination, job_id, message)
+    def _enqueue(self, job: JobRequest) -> str:
+        for each in job._with_parts():
+            if each._job_type not in self._pipeline._handlers:
+                raise Error(f"the pipeline has no handler for {each._job_type} jobs")
+        call = enqueuing([job])
+        with explaining_refused_parts():
+            return call.read(self._consumer.database.call(call.in_percent_style(), call.parameters, patience=0))[0].id
 
-    def _deliver_message(self, destination: str, job_id: str, message: str) -> Outcome:
+    def _deliver(self, _: str, destination: str, message: str) -> Delivered:
         self._enter_lifespan()
         if self._pipeline._failure_jobs:
             self._consumer.database.call(DECLARE, [declarations(self._pipeline)], patience=0)
         delivered = self._consumer.deliver(destination, message, Deadline(TIMEOUT_SECONDS, 0))
         if isinstance(delivered.error, pytest.fail.Exception | pytest.skip.Exception):
             raise delivered.error
-        [state] = self._consumer.database.call(STATE, [job_id], patience=0)
-        return Outcome(state, delivered.error)
+        return Delivered(delivered.error, delivered.end == "continued")
+
+    def _deliver_twice(self, job_id: str, destination: str, message: str) -> Delivered:
+        first = self._deliver(job_id, destination, message)
+        # After a step, the repeated message is as good as the new one, and starts the next step.
+        second = self._deliver(job_id, destination, message)
+        return second if first.has_continued else first
+
+    def _crash_and_retry(self, job_id: str, destination: str, message: str) -> Delivered:
+        self._consumer.crashes = True
+        try:
+            return self._deliver(job_id, destination, message)
+        except _Crash:
+            # Close the connection as a real crash would, so that temporary tables, locks and settings do not reach the retry.
+            self._consumer.database.close()
+        finally:
+            self._consumer.crashes = False
+        self._consumer.database.call(END_LEASE, [job_id], patience=0)
+        return self._deliver(job_id, destination, message)
 
     def _enter_lifespan(self) -> None:
         try:
@@ -195,14 +200,14 @@ class AsyncJobs:
         self._thread = ThreadPoolExecutor(1, "tailcar-test")
         self._loop = BorrowedLoop()
 
-    async def run(self, job_type: JobType[P], payload: P) -> Outcome:
-        return await self._call(lambda: self._jobs.run(job_type, payload))
+    async def run(self, job_type: JobType[P, Any, Any], payload: P, **options: Unpack[Options]) -> Outcome:
+        return await self._call(lambda: self._jobs.run(job_type, payload, **options))
 
-    async def deliver_twice(self, job_type: JobType[P], payload: P) -> Outcome:
-        return await self._call(lambda: self._jobs.deliver_twice(job_type, payload))
+    async def deliver_twice(self, job_type: JobType[P, Any, Any], payload: P, **options: Unpack[Options]) -> Outcome:
+        return await self._call(lambda: self._jobs.deliver_twice(job_type, payload, **options))
 
-    async def crash_and_retry(self, job_type: JobType[P], payload: P) -> Outcome:
-        return await self._call(lambda: self._jobs.crash_and_retry(job_type, payload))
+    async def crash_and_retry(self, job_type: JobType[P, Any, Any], payload: P, **options: Unpack[Options]) -> Outcome:
+        return await self._call(lambda: self._jobs.crash_and_retry(job_type, payload, **options))
 
     async def receive(
         self,
@@ -225,11 +230,17 @@ class AsyncJobs:
     async def published(self, queue: str) -> list[PublishedEvent]:
         return await self._call(lambda: self._jobs.published(queue))
 
-    async def fire_schedule(self, job_type: JobType[Any], key: str) -> datetime:
+    async def fire_schedule(self, job_type: JobType[Any, Any, Any], key: str) -> datetime:
         return await self._call(lambda: self._jobs.fire_schedule(job_type, key))
 
-    async def run_queued(self) -> list[Outcome]:
-        return await self._call(self._jobs.run_queued)
+    async def run_queued(self, *, steps: int | None = None) -> list[Outcome]:
+        return await self._call(lambda: self._jobs.run_queued(steps=steps))
+
+    async def run_retries(self) -> list[Outcome]:
+        return await self._call(self._jobs.run_retries)
+
+    async def redrive(self, job_type: JobType[Any, Any, Any] | None = None) -> list[Outcome]:
+        return await self._call(lambda: self._jobs.redrive(job_type))
 
     async def clear(self) -> None:
         await self._call(self._jobs.clear)

@@ -1,6 +1,9 @@
 """Processes one SQS event: starts its jobs as `batch_rule` allows, and tells Lambda which messages must stay in the queue.
 
 Each job is claimed only just before it starts. So a handler that crashes the process costs the later jobs no attempt.
+
+A job that has committed a step goes to the end of the batch, so it delays no other. It has a new message by then, with which it
+goes on elsewhere if the batch takes long or the time runs out.
 """
 
 import json
@@ -20,7 +23,7 @@ from .._running.deadline import CutOff, Deadline, Stopped
 from .._running.failure import explain, is_obstacle
 from .batch_rule import Ending, Invocation
 from .batch_threads import TICK_SECONDS, Threads, busy_threads
-from .consumer import Consumer, DeliveryResult, ShortPause
+from .consumer import Answer, Consumer, DeliveryResult, ShortPause
 
 log = logging.getLogger("tailcar")
 
@@ -35,7 +38,7 @@ class Report:
     kept: list[str] = field(default_factory=list)
     ends: Counter[str] = field(default_factory=Counter)
     durations: list[float] = field(default_factory=list)
-    """How many seconds each successful job took."""
+    """How many seconds each successful job or step took."""
     error: Exception | None = None
     """The latest error that kept a message's job from being claimed, or its outcome from being recorded."""
     has_stuck_thread: bool = False
@@ -53,6 +56,8 @@ class _Message:
     started_at: float = 0
     needs: str = "process"
     """What the message's job must have to itself. Until the batch has been sorted, no job runs beside another."""
+    has_continued: bool = False
+    """Whether its job has committed a step in this batch, so that the message is no longer needed."""
 
 
 def consume(consumer: Consumer, destination: str, event: Any, deadline: Deadline) -> Report:
@@ -71,6 +76,7 @@ class _Batch:
         self._consumer, self._destination, self._deadline = consumer, destination, deadline
         self._sandbox, self._invocation, self._report = consumer.sandbox(destination), Invocation(deadline.length), Report()
         self._has_stopped_job = self._has_slept = False
+        self._continuing: list[_Message] = []
         self._began_late = not self._invocation.is_early(deadline.elapsed())
 
     def run(self, waiting: list[_Message]) -> Report:
@@ -85,6 +91,7 @@ class _Batch:
                 waiting = [message for message in waiting if message.needs != "nothing"]
             else:
                 self._run_alone(waiting.pop(0))
+            waiting, self._continuing = waiting + self._continuing, []
         self._report.kept += [message.id for message in waiting]
         self._sandbox.was_slow = not self._invocation.is_early(self._deadline.elapsed()) or self._report.error is not None
         if self._has_slept:
@@ -116,13 +123,13 @@ class _Batch:
     def _run_alone(self, message: _Message) -> None:
         with self._keeping_on_error(message):
             if claim := self._start(message, time.sleep):
-                self._count(message, self._consumer.run(claim, self._deadline, partial(self._end, claim)))
+                self._count(message, claim, self._consumer.run(claim, self._deadline, partial(self._end, claim)))
 
     def _run_together(self, messages: list[_Message], limit: int) -> None:
-        def record(message: _Message, claim: Claim, error: BaseException | None) -> None:
+        def record(message: _Message, claim: Claim, answer: Answer) -> None:
             with self._keeping_on_error(message):
-                self._end(claim, error)
-                self._count(message, self._consumer.record(claim, error, self._deadline))
+                self._end(claim, answer if isinstance(answer, BaseException) else None)
+                self._count(message, claim, self._consumer.record(claim, answer, self._deadline))
 
         threads = Threads(self._consumer, self._sandbox.threads, limit, self._deadline)
         for message in messages:
@@ -154,10 +161,17 @@ class _Batch:
 
     def _start(self, message: _Message, sleep: Callable[[float], None]) -> Claim | None:
         """Claims the message's job if there is time for it, and otherwise hands it back. `sleep` waits out a short pause."""
+        if message.has_continued and not (
+            self._deadline.elapsed() < self._consumer.follows_steps_for and self._has_time_for(message)
+        ):
+            return None
         claim = self._claim(message, sleep)
         if claim.action != "RUN":
-            self._count(message, DeliveryResult.unclaimed(claim))
+            if not message.has_continued:
+                self._count(message, claim, DeliveryResult.unclaimed(claim))
             return None
+        # This claim has withdrawn the new message of a job that has continued, so the job depends on this one again.
+        message.has_continued = False
         self._invocation.start(claim.token, self._deadline.elapsed())
         self._sandbox.set_running(len(self._invocation.running))
         message.started_at = time.monotonic()
@@ -174,12 +188,17 @@ class _Batch:
         if isinstance(stopped, CutOff) and not was_alone and claim.max_attempts > 1:
             stopped.excuse()
 
-    def _count(self, message: _Message, result: DeliveryResult) -> None:
+    def _count(self, message: _Message, claim: Claim, result: DeliveryResult) -> None:
         self._report.ends[result.end] += 1
         if result.keeps_message:
             self._report.kept.append(message.id)
-        if result.end == "done":
+        if result.end in ("done", "continued"):
             self._report.durations.append(time.monotonic() - message.started_at)
+        if result.end == "continued":
+            message.has_continued = True
+            # A step that has a single attempt would die if it were cut off.
+            message.needs = "invocation" if claim.max_attempts == 1 else message.needs
+            self._continuing.append(message)
 
     def _is_unavailable(self) -> bool:
         """After a transient database error, such as an outage, the remaining messages stay in the queue without being tried."""

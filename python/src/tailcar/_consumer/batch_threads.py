@@ -21,7 +21,7 @@ from .._running.claim import Claim
 from .._running.deadline import CutOff, Deadline
 from .._running.shared_loop import JobLoop, SharedLoop
 from .._running.thread_clock import ThreadClock
-from .consumer import Consumer
+from .consumer import Answer, Consumer
 
 # How often the main thread checks the time limits while it waits.
 TICK_SECONDS = 0.1
@@ -30,7 +30,7 @@ STOP_SECONDS = 1.0
 # Outcomes are recorded one by one, so this much more time is set aside for each running job.
 RECORD_SECONDS = 0.03
 
-Record = Callable[[BaseException | None], None]
+Record = Callable[[Answer], None]
 
 
 class _Job(ThreadClock):
@@ -53,10 +53,10 @@ class Threads:
         self._loop = SharedLoop(consumer.loop, size)
         self._running: set[_Job] = set()
         self._calls: list[Future[None]] = []
-        self._ended: Queue[tuple[_Job, BaseException | None]] = Queue()
+        self._ended: Queue[tuple[_Job, Answer]] = Queue()
 
     def start(self, claim: Claim, record: Record) -> None:
-        """Starts the job. The main thread later calls `record` with the job's error, or with `None` after a success."""
+        """Starts the job. The main thread later calls `record` with the job's error or output."""
         timeout = self._consumer.handler_of(claim).timeout
         times_out_at = self._deadline.elapsed() + timeout.total_seconds() if timeout else math.inf
         self._running.add(job := _Job(JobLoop(self._loop), claim, record, times_out_at))
@@ -108,14 +108,14 @@ class Threads:
             elif not job.reason and is_ending:
                 job.stop("deadline")
 
-    def _record(self, job: _Job, error: BaseException | None) -> None:
+    def _record(self, job: _Job, answer: Answer) -> None:
         self._running.remove(job)
-        job.record(error)
+        job.record(answer)
         job.is_recorded.set()
 
     def _run(self, job: _Job) -> None:
-        def report(error: BaseException | None) -> None:
-            self._ended.put((job, error))
+        def report(answer: Answer) -> None:
+            self._ended.put((job, answer))
             job.is_recorded.wait()
 
         job.thread = threading.get_ident()

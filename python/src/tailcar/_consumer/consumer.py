@@ -1,10 +1,11 @@
 """Delivers one SQS message: claims its job, runs the handler, and records the outcome.
 
-The three steps use the SQL functions `tailcar_claim`, `tailcar_finish` and `tailcar_fail`, which docs/protocol.md describes.
+These use the SQL functions `tailcar_claim`, `tailcar_finish` and `tailcar_fail`, which docs/protocol.md describes.
 Lambda, `tailcar run` and the pytest fixture all use this module. `tailcar worker` does not, since its parent process, which is
 written in Rust, claims the jobs and records their outcomes.
 """
 
+import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -15,9 +16,11 @@ from .. import _log
 from .._connections.driver import CallbackFailed
 from .._errors import CLAIM_LOST, Blocked, Later, causes, sqlstate
 from .._handler import Handler
+from .._running import attempt as _attempt
 from .._running.claim import CLAIM, CLAIM_UNLESS_PAUSED, Claim
 from .._running.deadline import Deadline, Stopped
 from .._running.failure import OUTBOX_LOST, Failure, explain, has_lost_outbox, is_obstacle
+from .._running.output import Output
 from .._running.runner import Runner, in_new_context
 from .._running.stop import StopSignal
 from .._running.thread_clock import ThreadClock
@@ -27,10 +30,13 @@ from .sandbox import Sandbox
 FAIL = """select action, state from tailcar_outbox.tailcar_fail(
               (select %s::text from tailcar_outbox.tailcar_name_host(%s)), %s::uuid, %s, %s, %s::interval, %s)"""
 FINISH_ALONE = "select tailcar_outbox.tailcar_finish_alone(%s, %s::uuid)"
+FINISH_ALONE_WITH = "select tailcar_outbox.tailcar_finish_alone(%s, %s::uuid, %s::text::jsonb)"
 SHORT_PAUSE = "select coalesce(date_part('epoch', tailcar_outbox.tailcar_short_pause(%s, %s::interval)), 0)"
 NO_HANDLER = "UNKNOWN_JOB_TYPE"
 
-End = Literal["unclaimed", "done", "retried", "deferred", "released", "dead", "lost"]
+Answer = BaseException | Output | None
+"""A handler's error, or else its output if it has one."""
+End = Literal["unclaimed", "done", "continued", "retried", "deferred", "released", "dead", "lost"]
 ENDS: Mapping[str, End] = {
     "transient": "retried",
     "later": "deferred",
@@ -51,6 +57,16 @@ class DeliveryResult:
     def unclaimed(cls, claim: Claim) -> "DeliveryResult":
         return cls(claim.action == "KEEP", "unclaimed")
 
+    @classmethod
+    def committed(cls, output: Output | None, error: BaseException | None = None) -> "DeliveryResult":
+        """A step's message can be deleted too, since the job has got a new one."""
+        return cls(False, "continued" if output and output.is_step else "done", error)
+
+
+def finishing_alone(claim: Claim, output: Output | None) -> tuple[str, list[object]]:
+    """Returns the statement and the arguments that end the claim of a handler which has succeeded without a transaction."""
+    return (FINISH_ALONE_WITH, [claim.job_id, claim.token, output.json]) if output else (FINISH_ALONE, [claim.job_id, claim.token])
+
 
 class NotStarted(Later):
     """Snoozes a job that this process must not start. Any other failure would count against a job with one attempt."""
@@ -66,6 +82,8 @@ class ShortPause(Exception):
 class Consumer(Runner):
     sleeps_through_pauses = False
     """Only a consumer in Lambda does, since only there do messages keep arriving during a pause."""
+    follows_steps_for = math.inf
+    """For how many seconds of a batch a job's next step may start at once, and not with a new message."""
     ran_on = ""
     """Names the Lambda request that is being served. It is stored with each attempt that fails."""
 
@@ -143,11 +161,11 @@ class Consumer(Runner):
                 on_end(error)
                 return self._fail(claim, error, deadline)
             on_end(None)
-            return DeliveryResult(False, "done", result.error)
+            return DeliveryResult.committed(_attempt.output(), result.error)
 
     @in_new_context
-    def run_in_thread(self, claim: Claim, clock: ThreadClock, report: Callable[[BaseException | None], None]) -> None:
-        """Runs a claimed job that has no transaction. `report` must have the main thread pass the job's error to `record`."""
+    def run_in_thread(self, claim: Claim, clock: ThreadClock, report: Callable[[Answer], None]) -> None:
+        """Runs a claimed job that has no transaction. `report` must have the main thread pass its argument to `record`."""
         handler = self.handler_of(claim)
         if refusal := self._refusal(handler, claim):
             report(refusal)
@@ -160,18 +178,18 @@ class Consumer(Runner):
                 # Look for an outage now. The main thread may be waiting for its end, and would then find the database healthy.
                 if is_obstacle(error) and self.database.refuses_logins():
                     vars(error)[OUTBOX_LOST] = True
-            report(result.error)
+            report(_attempt.output() if result.error is None else result.error)
 
-    def record(self, claim: Claim, error: BaseException | None, deadline: Deadline) -> DeliveryResult:
+    def record(self, claim: Claim, answer: Answer, deadline: Deadline) -> DeliveryResult:
         """Completes or fails a job that has run in another thread."""
-        if error is None:
+        if not isinstance(answer, BaseException):
             try:
-                self._record(FINISH_ALONE, [claim.job_id, claim.token], deadline)
-                return DeliveryResult(False, "done")
+                self._record(*finishing_alone(claim, answer), deadline)
+                return DeliveryResult.committed(answer)
             except Exception as refused:
-                error = refused
+                answer = refused
         with _log.about(claim):
-            return self._fail(claim, error, deadline)
+            return self._fail(claim, answer, deadline)
 
     def _refusal_to_move(self, claim: Claim, destination: str) -> str | None:
         """Says why the job must not run in `destination`, which its type has left, if it must not. A worker has the same rule."""
@@ -201,7 +219,7 @@ class Consumer(Runner):
         with self.loop.cancelling_on_failure():
             self._run(handler, claim, deadline, self.loop)
             if not handler.has_transaction:
-                self._record(FINISH_ALONE, [claim.job_id, claim.token], deadline)
+                self._record(*finishing_alone(claim, _attempt.output()), deadline)
 
     def _record(self, sql: str, arguments: Sequence[object], deadline: Deadline) -> Sequence[Any]:
         """Runs the statement that stores an outcome, and retries until the deadline while the database is unavailable.

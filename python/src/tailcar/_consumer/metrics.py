@@ -14,7 +14,7 @@ BOUNDS = [step * 10**power // 10 for power in range(7) for step in (10, 15, 20, 
 
 
 def of_batch(destination: str, report: Report) -> None:
-    metrics: dict[str, tuple[str, object]] = {"Succeeded": ("Count", report.ends["done"])}
+    metrics: dict[str, tuple[str, object]] = {"Succeeded": ("Count", report.ends["done"] + report.ends["continued"])}
     counts = Counter(next((bound for bound in BOUNDS if bound >= 1000 * seconds), BOUNDS[-1]) for seconds in report.durations)
     if counts:
         metrics["ClaimToDoneMilliseconds"] = ("Milliseconds", {"Values": list(counts), "Counts": list(counts.values())})

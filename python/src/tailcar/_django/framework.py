@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 import traceback
-from dataclasses import fields, replace
+from dataclasses import dataclass, fields, replace
 from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -15,10 +15,48 @@ from typing import TYPE_CHECKING, Any
 import django
 from django.core.exceptions import ImproperlyConfigured
 
-__all__ = ["MAIN", "PACKAGE", "AnyVersionMixin", "BaseTaskBackend", "Framework", "Task", "TaskResult", "frameworks_of"]
+__all__ = [
+    "MAIN",
+    "PACKAGE",
+    "AnyVersionMixin",
+    "BaseTaskBackend",
+    "Framework",
+    "Task",
+    "TaskResult",
+    "Unstored",
+    "framework_of",
+    "frameworks_of",
+]
 
 PACKAGE = "django_tasks"
 SIGNALS = ("task_enqueued", "task_started", "task_finished")
+
+
+@dataclass(frozen=True)
+class Unstored:
+    """Takes the place of a return value that could not be stored."""
+
+    why: str
+
+    def error(self) -> ValueError:
+        return ValueError(f"the task has succeeded, but its return value was not stored: {self.why}")
+
+
+def _result_class(module: str, base: Any) -> Any:
+    """Returns a subclass of the framework's `TaskResult` whose `return_value` raises for `Unstored`.
+
+    `enqueue` must return this class too, since `refresh` copies the value into the object that the caller has.
+    """
+
+    def return_value(result: Any) -> object:
+        if isinstance(value := base.return_value.fget(result), Unstored):
+            raise value.error()
+        return value
+
+    name = "PackageTaskResult" if module == PACKAGE else "DjangoTaskResult"
+    # pickle finds a class by its name in its module.
+    made = globals()[name] = type(name, (base,), {"__module__": __name__, "__slots__": (), "return_value": property(return_value)})
+    return made
 
 
 class Framework:
@@ -34,6 +72,9 @@ class Framework:
             self.base, self.backends = import_module(f"{module}.base"), package.task_backends
             self.backend_class = import_module(f"{module}.backends.base").BaseTaskBackend
             self.signals = {name: getattr(import_module(f"{module}.signals"), name) for name in SIGNALS}
+            self.result_class = _result_class(module, self.base.TaskResult)
+            errors = import_module(f"{module}.exceptions")
+            self.does_not_exist = getattr(errors, "TaskResultDoesNotExist", None) or errors.ResultDoesNotExist
             result = self.new_result(None, [], {})
             self.base.TaskContext(task_result=self.running(result, 1))
             self.failed(result, ValueError())
@@ -50,7 +91,7 @@ class Framework:
         values |= {"started_at": None, "finished_at": None, "last_attempted_at": None, "errors": [], "worker_ids": []}
         # Only django-tasks 0.11 has the field `metadata`.
         values |= {each.name: {} for each in fields(self.base.TaskResult) if each.name == "metadata"}
-        result: TaskResult[Any] = self.base.TaskResult(id="", status=self.base.TaskResultStatus.READY, enqueued_at=None, **values)
+        result: TaskResult[Any] = self.result_class(id="", status=self.base.TaskResultStatus.READY, enqueued_at=None, **values)
         return result
 
     def running(self, result: TaskResult[Any], attempt: int) -> TaskResult[Any]:
@@ -87,10 +128,15 @@ class _TaskClass:
     """
 
     def __get__(self, backend: object, _: type) -> Any:
-        package = sys.modules.get(PACKAGE)
-        # Before 0.9, django-tasks called this attribute `tasks`. Such a version is recognised here so that `_load` can refuse it.
-        backends = getattr(package, "task_backends", None) or getattr(package, "tasks", None)
-        return (_load(PACKAGE) if backend and backends and backend in backends.all(initialized_only=True) else MAIN).base.Task
+        return framework_of(backend).base.Task
+
+
+def framework_of(backend: object) -> Framework:
+    """Returns the framework that has created `backend`."""
+    package = sys.modules.get(PACKAGE)
+    # Before 0.9, django-tasks called this attribute `tasks`. Such a version is recognised here so that `_load` can refuse it.
+    backends = getattr(package, "task_backends", None) or getattr(package, "tasks", None)
+    return _load(PACKAGE) if backend and backends and backend in backends.all(initialized_only=True) else MAIN
 
 
 class AnyVersionMixin:
@@ -99,10 +145,10 @@ class AnyVersionMixin:
     task_class: Any = _TaskClass()
 
     def save_metadata(self, result_id: str, metadata: dict[str, Any]) -> None:
-        """django-tasks 0.11 demands this method. Metadata is part of a result, and results are not stored."""
+        """django-tasks 0.11 demands this method. Tailcar stores no metadata."""
 
     async def asave_metadata(self, result_id: str, metadata: dict[str, Any]) -> None:
-        """Does nothing, since Tailcar stores no results. django-tasks 0.11 demands this method."""
+        """Does nothing, since Tailcar stores no metadata. django-tasks 0.11 demands this method."""
 
 
 def frameworks_of(task: Task[..., Any]) -> list[Framework]:

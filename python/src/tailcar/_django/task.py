@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import inspect
+import json
 import logging
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
-from dataclasses import dataclass, field, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Any
 
 from asgiref.sync import sync_to_async
@@ -20,8 +21,10 @@ from .._errors import Busy, GroupBusy, Later, PayloadError
 from .._handler import Handler, Job, Timeout
 from .._one_line import one_line
 from .._running import attempt as _attempt
-from .._running.failure import NOT_RETRIED, explain, has_lost_outbox
+from .._running.failure import NOT_RETRIED, OF_TASK, explain, has_lost_outbox
 from .._running.forks import ending_forks
+from .._running.output import Continue, Output
+from . import results as _results
 from .framework import Framework, Task, TaskResult, frameworks_of
 from .reports import mail_admins, without_error_log
 
@@ -40,17 +43,26 @@ class Arguments:
 
 @dataclass(frozen=True)
 class _TaskHandler(Handler):
-    check_arguments: Callable[[Arguments], None] | None = None
+    _: KW_ONLY
+    task: Task[..., Any]
+    check_arguments: Callable[[Arguments], None]
 
     def check_payload(self, job: Job[Any]) -> None:
-        if self.check_arguments:
-            self.check_arguments(job.payload)
+        self.check_arguments(job.payload)
+
+    def output_of(self, returned: object) -> Output | None:
+        return super().output_of(returned) if isinstance(returned, Continue) else _results.output_of(self.task, returned)
+
+    def result_of(self, stored: str) -> object:
+        return _results.return_value(json.loads(stored))
 
     def report_death(self, record: logging.LogRecord) -> None:
         mail_admins(record)
 
 
-def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bool, retries: bool, timeout: Timeout) -> Handler:
+def handler_of(
+    task: Task[..., Any], job_type: JobType[Arguments, Any, Any], *, atomic: bool, retries: bool, timeout: Timeout
+) -> Handler:
     def run(job: Job[Arguments], db: BaseDatabaseWrapper | None = None) -> object:
         attempt = _Attempt(task, job, db, retries)
         try:
@@ -58,7 +70,7 @@ def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bo
             # The task is an async function behind a synchronous decorator, so its result still has to be awaited.
             if inspect.isawaitable(returned):
                 return attempt.finish(lambda: returned)
-            _attempt.finish()
+            _attempt.finish(returned)
         except BaseException as error:
             attempt.failed(error)
             raise
@@ -74,7 +86,9 @@ def handler_of(task: Task[..., Any], job_type: JobType[Arguments], *, atomic: bo
     # Give the wrapper the module of the task's function. When a job fails, Tailcar cancels the asyncio tasks that the handler's
     # package has created, and it finds that package by this attribute.
     function.__module__ = task.func.__module__
-    return _TaskHandler(job_type, function, atomic, stated_timeout=timeout, is_movable=True, check_arguments=checker_of(task))
+    return _TaskHandler(
+        job_type, function, atomic, stated_timeout=timeout, is_movable=True, task=task, check_arguments=checker_of(task)
+    )
 
 
 def checker_of(task: Task[..., Any]) -> Callable[[Arguments], None]:
@@ -102,7 +116,7 @@ def _true_signature(function: Callable[..., object]) -> inspect.Signature | None
 
 
 class _Attempt:
-    """One attempt of a task, which sends `task_started` when it is created and `task_finished` when it ends."""
+    """One attempt of a task, which sends `task_started` when it is created and `task_finished` unless it snoozes or continues."""
 
     def __init__(self, task: Task[..., Any], job: Job[Arguments], db: BaseDatabaseWrapper | None, retries: bool) -> None:
         self._task, self._job, self._db, self._retries = task, job, db, retries
@@ -131,7 +145,7 @@ class _Attempt:
         try:
             with ending_forks():
                 returned = await call()
-            _attempt.finish()
+            _attempt.finish(returned)
         except GeneratorExit:
             # A coroutine that is being closed must not await anything, so `task_finished` is not sent.
             raise
@@ -141,9 +155,11 @@ class _Attempt:
         await sync_to_async(self.succeeded)(returned)
 
     def succeeded(self, returned: object) -> None:
-        self._in_savepoint(lambda: self._send_finished(Framework.succeeded, returned), BaseException)
+        if not isinstance(returned, Continue):
+            self._in_savepoint(lambda: self._send_finished(Framework.succeeded, returned), BaseException)
 
     def failed(self, error: BaseException) -> None:
+        vars(error)[OF_TASK] = True
         # Tasks are written for backends that never retry, so what this one has done may not be safe to repeat. One that could not
         # even connect for its first statement has written nothing.
         never_connected = has_lost_outbox(error) and (attempt := _attempt.current()) and not attempt.has_queried

@@ -5,10 +5,11 @@ This module imports a database driver only when it is given a connection of that
 
 import re
 from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from .._errors import Error, explaining_old_schema
+from .._errors import Error, explaining_old_schema, explaining_refused_parts
 from .wake import wake, wake_async
 
 T = TypeVar("T")
@@ -25,9 +26,10 @@ class Call(Generic[T]):
     parameters: dict[str, object]
     read: Callable[[Sequence[Any]], T]
     writes: bool = True
+    has_parts: bool = False
 
     def run(self, db: Any) -> T:
-        with explaining_old_schema():
+        with explaining_old_schema(), explaining_refused_parts() if self.has_parts else nullcontext():
             row = self._row(db)
         # Wake the relay, which sends committed jobs to SQS, before calling `read`. `read` may raise `Conflict` for one job, and the
         # caller may catch that and still commit the other jobs.
@@ -36,7 +38,7 @@ class Call(Generic[T]):
         return self.read(row)
 
     async def run_async(self, db: Any) -> T:
-        with explaining_old_schema():
+        with explaining_old_schema(), explaining_refused_parts() if self.has_parts else nullcontext():
             row = await self._row_async(db)
         if self.writes:
             await wake_async()
@@ -77,7 +79,7 @@ class Call(Generic[T]):
         raise _unfit(db)
 
     def _row_in_atomic(self, db: Any) -> Any:
-        if not db.in_atomic_block:
+        if self.writes and not db.in_atomic_block:
             raise TypeError(
                 "Django's async code has no transaction here: use the synchronous call inside `atomic`, via sync_to_async"
             )

@@ -2,19 +2,27 @@
 
 import math
 import re
+from collections.abc import Iterable
 from datetime import datetime, timedelta
-from typing import Any, Generic, Literal, TypeVar
+from typing import Any, Generic, Literal, get_args
 from zoneinfo import ZoneInfo
+
+from typing_extensions import TypeVar
 
 from . import trace as _trace
 from .call import Call
+from .parts import enqueuing_one
 from .payload import Codec
-from .request import Enqueued, JobRequest, enqueuing
+from .plan import Plan, follow, follow_async
+from .request import DeadParts, Enqueued, JobRequest, requests
 from .schedule import REMOVE, Schedule, Scheduling, Unscheduling, getting, setting
+from .status import JobState, Status, reading
+from .value import ValueCodec
 
 P = TypeVar("P")
+R = TypeVar("R", default=None)
+C = TypeVar("C", default=None)
 
-JobState = Literal["scheduled", "queued", "running", "retrying", "succeeded", "dead", "cancelled"]
 Cancellation = Literal["cancelled", "finished", "unknown"]
 Rescheduling = Literal["rescheduled", "too_late", "unknown"]
 
@@ -24,19 +32,24 @@ LONGEST_WAIT_SECONDS = 3600
 # This is the database's upper limit both for a job's attempts and for its maximum age in seconds.
 NUMBER_MAX = 999_999_999
 GROUP_MAX = 256
+SIZE_MAX = 10**12
 
 CANCEL = "select lower(outcome) from tailcar_outbox.tailcar_cancel_job(:job_type, :key)"
+CANCEL_PARTS = "select tailcar_outbox.tailcar_cancel_parts(:job_type, :key)"
 RESCHEDULE = "select lower(outcome) from tailcar_outbox.tailcar_reschedule_job(:job_type, :key, cast(:run_at as timestamptz))"
 STATE = "select tailcar_outbox.tailcar_job_state(:job_type, :key)"
 
 
-class JobType(Generic[P]):
+class JobType(Generic[P, R, C]):
     """A kind of work: its name, the class of its payloads, and how its jobs are retried.
 
     `payload` is a dataclass or a pydantic model. Types with the same `destination`, which is the name by default, share a queue, a
     consumer and its pauses. A failing job is retried for at least `retry_for`, a day by default, unless `max_attempts` is given,
     and is dead once it is older than `max_age`. With `exclude_unset`, the fields of a pydantic model that were not set arrive
     unset.
+
+    `result` is the type of what the handler returns, and `checkpoint` that of what it passes to `Continue`. Each is any type that
+    pydantic can write as JSON.
 
     The `db` of each method is a connection or session of psycopg, SQLAlchemy or Django. The method runs in its transaction,
     and does not commit.
@@ -47,6 +60,8 @@ class JobType(Generic[P]):
         name: str,
         payload: type[P],
         *,
+        result: type[R] | None = None,
+        checkpoint: type[C] | None = None,
         destination: str | None = None,
         retry_for: timedelta | None = None,
         max_attempts: int | None = None,
@@ -69,6 +84,8 @@ class JobType(Generic[P]):
         self._states_attempts = max_attempts is not None or retry_for is not None
         self._max_age = None if max_age is None else whole_seconds("max_age", max_age)
         self._codec = Codec(payload, exclude_unset=exclude_unset)
+        self._result = None if result is None else ValueCodec[R]("result", result)
+        self._checkpoint = None if checkpoint is None else ValueCodec[C]("checkpoint", checkpoint)
 
     def __repr__(self) -> str:
         return f"JobType({self.name!r})"
@@ -82,14 +99,22 @@ class JobType(Generic[P]):
         group: str | None = None,
         run_at: datetime | None = None,
         ignore_conflict: bool = False,
+        parts: Iterable[JobRequest] | None = None,
+        dead_parts: DeadParts = "hold",
     ) -> Enqueued:
         """Writes a job, which runs if and only if the transaction commits, and not before `run_at`.
 
         While a job of this type and `key` exists, repeating the request does nothing. Another payload, group or time raises
         `Conflict`, as does a job that you have cancelled, unless `ignore_conflict` is set. The limits of the job's destination
         apply to each `group` separately.
+
+        With `parts`, from `JobType.job`, the job is their parent, and runs once they have all ended. A dead part holds it until
+        that part is redriven or dismissed, unless `dead_parts` is `"count"`.
         """
-        return enqueuing([self.job(payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict)]).run(db)[0]
+        job = self.job(
+            payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict, parts=parts, dead_parts=dead_parts
+        )
+        return follow(enqueuing_one(job), db)
 
     async def enqueue_async(
         self,
@@ -100,10 +125,14 @@ class JobType(Generic[P]):
         group: str | None = None,
         run_at: datetime | None = None,
         ignore_conflict: bool = False,
+        parts: Iterable[JobRequest] | None = None,
+        dead_parts: DeadParts = "hold",
     ) -> Enqueued:
         """`enqueue` for an asynchronous connection or session."""
-        job = self.job(payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict)
-        return (await enqueuing([job]).run_async(db))[0]
+        job = self.job(
+            payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict, parts=parts, dead_parts=dead_parts
+        )
+        return await follow_async(enqueuing_one(job), db)
 
     def job(
         self,
@@ -113,8 +142,20 @@ class JobType(Generic[P]):
         group: str | None = None,
         run_at: datetime | None = None,
         ignore_conflict: bool = False,
+        parts: Iterable[JobRequest] | None = None,
+        dead_parts: DeadParts = "hold",
+        size: int = 1,
     ) -> JobRequest:
-        """Prepares a job for `enqueue_all`, without writing it. The arguments are those of `enqueue`."""
+        """Prepares a job for `enqueue_all`, or a part of another job, without writing it.
+
+        `size` is how much a part adds to its parent's progress. The other arguments are those of `enqueue`.
+        """
+        if dead_parts not in get_args(DeadParts):
+            raise ValueError(f"dead_parts must be 'hold' or 'count', not {dead_parts!r}")
+        if dead_parts == "count" and parts is None:
+            raise ValueError("dead_parts applies only to a job with parts")
+        if type(size) is not int or not 1 <= size <= SIZE_MAX:
+            raise ValueError(f"size must be an integer between 1 and {SIZE_MAX}, not {size!r}")
         text, unset_fields = self._codec.encode(payload)
         return JobRequest(
             self.name,
@@ -128,10 +169,13 @@ class JobType(Generic[P]):
             ignore_conflict,
             _trace.current(),
             unset_fields,
+            None if parts is None else requests(parts),
+            dead_parts,
+            size,
         )
 
     def cancel(self, db: object, key: str) -> Cancellation:
-        """Cancels the job with `key`. If it is running, its handler goes on, but its rows cannot commit."""
+        """Cancels the job with `key`, and its parts. If it is running, its handler goes on, but its rows cannot commit."""
         outcome: Cancellation = self._about(key, CANCEL).run(db)
         return outcome
 
@@ -139,6 +183,19 @@ class JobType(Generic[P]):
         """`cancel` for an asynchronous connection or session."""
         outcome: Cancellation = await self._about(key, CANCEL).run_async(db)
         return outcome
+
+    def cancel_parts(self, db: object, key: str) -> int | None:
+        """Cancels the unfinished and dead parts of the job with `key`, which then runs, and returns their number.
+
+        Returns `None` if no such job is waiting for parts.
+        """
+        count: int | None = self._about(key, CANCEL_PARTS).run(db)
+        return count
+
+    async def cancel_parts_async(self, db: object, key: str) -> int | None:
+        """`cancel_parts` for an asynchronous connection or session."""
+        count: int | None = await self._about(key, CANCEL_PARTS).run_async(db)
+        return count
 
     def reschedule(self, db: object, key: str, run_at: datetime) -> Rescheduling:
         """Moves the waiting or cancelled job with `key` to the time `run_at`, and gives it all its attempts again."""
@@ -162,6 +219,22 @@ class JobType(Generic[P]):
         """`state` for an asynchronous connection or session."""
         state: JobState | None = await self._about(key, STATE).run_async(db)
         return state
+
+    def status(
+        self, db: object, key: str | None = None, *, id: str | None = None, wait: timedelta | None = None
+    ) -> Status[R] | None:
+        """Returns the state, progress, result and error of the job with `key` or `id`, or `None` if there is no such job.
+
+        With `wait`, it returns once the job has finished or that time has passed. It raises instead of waiting in a transaction
+        that has written, or that cannot see new commits.
+        """
+        return follow(self._reading(key, id, wait), db)
+
+    async def status_async(
+        self, db: object, key: str | None = None, *, id: str | None = None, wait: timedelta | None = None
+    ) -> Status[R] | None:
+        """`status` for an asynchronous connection or session."""
+        return await follow_async(self._reading(key, id, wait), db)
 
     def schedule(
         self, db: object, payload: P, *, key: str, cron: str, zone: str | ZoneInfo = "UTC", group: str | None = None
@@ -196,6 +269,15 @@ class JobType(Generic[P]):
     async def get_schedule_async(self, db: object, key: str) -> Schedule[P] | None:
         """`get_schedule` for an asynchronous connection or session."""
         return await getting(self.name, self._codec, _text(key)).run_async(db)
+
+    def _reading(self, key: str | None, id: str | None, wait: timedelta | None) -> Plan[Status[R] | None]:
+        if key is not None and id is None:
+            parameters: dict[str, object] = {"job_type": self.name, "key": _text(key)}
+        elif id is not None and key is None:
+            parameters = {"id": _text(id)}
+        else:
+            raise TypeError("status expects either a key or an id")
+        return reading(parameters, self.name, self._result.decode if self._result else None, wait)
 
     def _about(self, key: str, sql: str, **more: object) -> Call[Any]:
         return Call(sql, {"job_type": self.name, "key": _text(key), **more}, lambda row: row[0], writes=sql != STATE)

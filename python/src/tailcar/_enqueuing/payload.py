@@ -54,11 +54,11 @@ class Codec(Generic[P]):
                 warnings="error",
             )
             plain = dump(mode="json")
-            # `_json` writes the text that is stored, but takes ten times as long as the standard encoder, and its text is never
-            # shorter. So if the standard encoder's text is too long already, skip `_json`; the payload is refused below.
+            # `stable_json` writes the text that is stored, but takes ten times as long as the standard encoder, and its text is
+            # never shorter. So if the standard encoder's text is too long already, skip it; the payload is refused below.
             text = COMPACT.encode(plain)
             if len(text) <= BYTES_MAX:
-                text = _json(plain, dump())
+                text = stable_json(plain, dump())
             size = len(text.encode())
         except ValueError as error:
             raise PayloadError(f"the payload cannot be serialized as JSON: {error}") from None
@@ -67,7 +67,7 @@ class Codec(Generic[P]):
         if size > BYTES_MAX:
             raise PayloadError(f"the payload exceeds 1 MiB ({size} bytes); store the data elsewhere and pass a reference")
         sent, arrived = _fields(payload), _fields(self.decode(text))
-        if changed := [name for name in sent if _comparable(sent[name]) != _comparable(arrived.get(name))]:
+        if changed := [name for name in sent if comparable(sent[name]) != comparable(arrived.get(name))]:
             raise PayloadError(f"the handler would receive a different value for {', '.join(changed)}")
         unset = None if self._exclude_unset else _unset(payload)
         return Encoded(text, json.dumps(unset) if unset else None)
@@ -85,9 +85,12 @@ class Codec(Generic[P]):
             # Dataclasses are validated strictly. A pydantic model keeps the strictness that its own configuration sets.
             return self._adapter.validate_json(text, strict=None if self._is_model else True)
         except ValidationError as error:
-            # Leave the values out of the message, since it is logged and they may be confidential.
-            faults = "; ".join(f"{'.'.join(map(str, fault['loc']))}: {fault['msg']}" for fault in error.errors())
-            raise PayloadError(f"the payload does not match {self._class.__name__}: {faults}") from None
+            raise PayloadError(f"the payload does not match {self._class.__name__}: {faults_of(error)}") from None
+
+
+def faults_of(error: ValidationError) -> str:
+    """Leaves the values out, since the message is logged and they may be confidential."""
+    return "; ".join(f"{'.'.join(map(str, fault['loc']))}: {fault['msg']}".removeprefix(": ") for fault in error.errors())
 
 
 def _unset(payload: object) -> dict[str, list[str]]:
@@ -108,7 +111,7 @@ def _has_fields(value: object) -> bool:
     return isinstance(value, BaseModel) or (dataclasses.is_dataclass(value) and not isinstance(value, type))
 
 
-def _json(value: Any, original: Any) -> str:
+def stable_json(value: Any, original: Any) -> str:
     """Returns `value` as JSON that is the same in every process, and whose values survive `jsonb` unchanged.
 
     `original` is the same value before pydantic converted it to JSON's types. It tells which lists were sets, and so must be
@@ -116,11 +119,13 @@ def _json(value: Any, original: Any) -> str:
     """
     if isinstance(value, dict):
         originals = original.values() if isinstance(original, dict) and len(original) == len(value) else value.values()
-        fields = (f"{_json(name, None)}:{_json(*pair)}" for name, *pair in zip(value, value.values(), originals, strict=True))
+        fields = (
+            f"{stable_json(name, None)}:{stable_json(*pair)}" for name, *pair in zip(value, value.values(), originals, strict=True)
+        )
         return "{" + ",".join(fields) + "}"
     if isinstance(value, list):
         in_order = original if isinstance(original, list | tuple) and len(original) == len(value) else value
-        items = list(map(_json, value, in_order))
+        items = list(map(stable_json, value, in_order))
         return "[" + ",".join(sorted(items) if isinstance(original, set | frozenset) else items) + "]"
     if isinstance(value, float) and math.isfinite(value):
         # Write every float with a decimal point. `jsonb` would turn 1e16 into plain digits, which come back as an integer.
@@ -137,14 +142,14 @@ def _fields(value: Any) -> dict[str, object]:
     return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
 
 
-def _comparable(value: object) -> object:
+def comparable(value: object) -> object:
     """Converts `value` into a form that `==` compares field by field, since a dataclass need not define `==` itself."""
     if _has_fields(value):
-        return type(value), _comparable(_fields(value))
+        return type(value), comparable(_fields(value))
     if isinstance(value, dict):
-        return {name: _comparable(each) for name, each in value.items()}
+        return {name: comparable(each) for name, each in value.items()}
     if isinstance(value, list | tuple):
-        return list(map(_comparable, value))
+        return list(map(comparable, value))
     if isinstance(value, datetime) and value.utcoffset() is not None:
         # Compare in UTC. In Python, a time in the hour that repeats when the clocks go back equals no time in another zone.
         return value.astimezone(timezone.utc)

@@ -7,28 +7,33 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
+from typing import Literal
 
 from .._errors import Conflict
 from .call import Call
+from .plan import Plan, follow, follow_async
+
+DeadParts = Literal["hold", "count"]
 
 # JSON is sent as text, or a codec that the service has given asyncpg would encode it again.
-# Both statements return the ids, and for each job CREATED, KNOWN or the word for what conflicts.
+# These statements return the ids, and for each job CREATED, KNOWN or the word for what conflicts.
 ONE = """select array[job_id], array[coalesce(difference, outcome)] from tailcar_outbox.tailcar_enqueue_one(
     :job_type, cast(cast(:payload as text) as jsonb), :key, :destination, cast(:max_attempts as integer),
     cast(:max_age as interval), cast(:run_at as timestamptz), null, true, cast(cast(:unset_fields as text) as jsonb))"""
 MANY = """select coalesce(array_agg(job_id order by ordinality), '{}'),
            coalesce(array_agg(coalesce(difference, outcome) order by ordinality), '{}')
     from tailcar_outbox.tailcar_insert_jobs(cast(cast(:jobs as text) as json)) with ordinality"""
+WITH_PARTS = MANY.replace("tailcar_insert_jobs(", "tailcar_insert_parts(null, ")
 LIMITS_GROUPS = """select bool_or(tailcar_outbox.tailcar_limits_groups(name) is not false)
     from json_array_elements_text(cast(cast(:destinations as text) as json)) as name"""
 TRANSACTION_ID: Call[str] = Call("select cast(pg_current_xact_id() as text)", {}, lambda row: row[0], writes=False)
 
-PART_JOBS_MAX = 2_000
+SLICE_JOBS_MAX = 2_000
 """The most jobs that one statement enqueues.
 
 At this size, small jobs take a few megabytes of the server's memory, and the round trip is a negligible part of the time.
 """
-PART_CHARACTERS_MAX = 16 * 1024 * 1024
+SLICE_CHARACTERS_MAX = 16 * 1024 * 1024
 """The most characters of payload in one statement. The server holds the payloads in memory several times over."""
 
 
@@ -43,7 +48,7 @@ class Enqueued:
 
 @dataclass(frozen=True)
 class JobRequest:
-    """What `JobType.job` returns. It does nothing until it is given to `enqueue_all`."""
+    """What `JobType.job` returns. It does nothing until it is given to `enqueue_all`, or becomes a part of another job."""
 
     _job_type: str
     _destination: str
@@ -56,6 +61,9 @@ class JobRequest:
     _ignores_conflict: bool
     _trace_header: str | None = None
     _unset_fields: str | None = None
+    _parts: "Sequence[JobRequest] | None" = None
+    _dead_parts: DeadParts = "hold"
+    _size: int = 1
 
     def _parameters(self) -> dict[str, object]:
         return {
@@ -69,8 +77,8 @@ class JobRequest:
             "run_at": self._run_at,
         }
 
-    def _json(self) -> str:
-        fields = {
+    def _json(self, *, is_part: bool = False) -> str:
+        fields: dict[str, object] = {
             "job_type": self._job_type,
             "destination": self._destination,
             **({"job_id": _random_id()} if self._key is None else {"identity": {"key": self._key}}),
@@ -82,8 +90,20 @@ class JobRequest:
             "run_at": self._run_at and self._run_at.astimezone(timezone.utc).isoformat(),
         }
         # The payload and its unset fields are JSON text already, so they are spliced in instead of being encoded again.
-        unset = f'"unset_fields": {self._unset_fields}, ' if self._unset_fields else ""
-        return f'{{"payload": {self._payload}, {unset}{json.dumps(fields, ensure_ascii=False)[1:]}'
+        spliced = f'"unset_fields": {self._unset_fields}, ' if self._unset_fields else ""
+        if is_part:
+            fields |= {"size": self._size, "ignore_conflict": self._ignores_conflict}
+            # A conflict's message names the part by this field.
+            if fields.pop("identity", None):
+                fields["key"] = self._key
+        if self._parts is not None:
+            fields["dead_parts"] = self._dead_parts
+            spliced += f'"parts": [{", ".join(part._json(is_part=True) for part in self._parts)}], '
+        return f'{{"payload": {self._payload}, {spliced}{json.dumps(fields, ensure_ascii=False)[1:]}'
+
+    def _with_parts(self) -> "list[JobRequest]":
+        """Returns this job and its parts at all levels."""
+        return [self, *(each for part in self._parts or () for each in part._with_parts())]
 
     def _id_of_key(self) -> str:
         """Returns the id that the SQL function `tailcar_job_id` derives from the job's key, by which a large batch is sorted.
@@ -101,6 +121,7 @@ class JobRequest:
             return Enqueued(job_id, is_new=outcome == "CREATED")
         problem = {
             "CANCELLED": "was cancelled: call reschedule to restore it",
+            "PARTS": "already exists without parts: use another key",
             "TIME": "already exists for another time: call reschedule if it is still waiting, or use another key",
         }.get(outcome, f"already exists with another {outcome.lower()}: add the value that differs to its key")
         raise Conflict(f"a {self._job_type} job with key {self._key!r} {problem}, or pass ignore_conflict=True to keep it as is")
@@ -120,22 +141,38 @@ def enqueue_all(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:
 
     After a `Conflict` the other jobs are written; roll back if you do not want them.
     """
-    batch = list(jobs)
-    parts = _parts(batch, _limits_groups(batch).run(db)) if _is_large(batch) else []
-    # A large batch is split into several statements, but only inside a transaction. In autocommit mode each would commit by itself,
-    # and an error could leave half of the batch written. Two different transaction ids reveal that mode.
-    if not parts or TRANSACTION_ID.run(db) != TRANSACTION_ID.run(db):
-        return enqueuing(batch).run(db)
-    return _in_order(batch, [row for part in parts for row in part.run(db)])
+    return follow(_enqueuing_all(requests(jobs)), db)
 
 
 async def enqueue_all_async(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:
     """`enqueue_all` for an asynchronous connection or session."""
+    return await follow_async(_enqueuing_all(requests(jobs)), db)
+
+
+def requests(jobs: Iterable[JobRequest]) -> list[JobRequest]:
     batch = list(jobs)
-    parts = _parts(batch, await _limits_groups(batch).run_async(db)) if _is_large(batch) else []
-    if not parts or await TRANSACTION_ID.run_async(db) != await TRANSACTION_ID.run_async(db):
-        return await enqueuing(batch).run_async(db)
-    return _in_order(batch, [row for part in parts for row in await part.run_async(db)])
+    if not all(isinstance(job, JobRequest) for job in batch):
+        raise TypeError("expected jobs created by JobType.job")
+    return batch
+
+
+def is_in_transaction() -> Plan[bool]:
+    """Two different transaction ids reveal autocommit mode."""
+    return bool((yield TRANSACTION_ID) == (yield TRANSACTION_ID))
+
+
+def _enqueuing_all(jobs: Sequence[JobRequest]) -> Plan[list[Enqueued]]:
+    is_large = len(slices(jobs, range(len(jobs)))) > 1
+    calls = _sorted_slices(jobs, (yield _limits_groups(jobs))) if is_large else []
+    # A large batch is split into several statements, but only inside a transaction. In autocommit mode each would commit by itself,
+    # and an error could leave half of the batch written.
+    if not calls or not (yield from is_in_transaction()):
+        enqueued: list[Enqueued] = yield enqueuing(jobs)
+        return enqueued
+    written: list[Written] = []
+    for call in calls:
+        written += yield call
+    return [jobs[at]._enqueued(job_id, outcome) for at, job_id, outcome in sorted(written)]
 
 
 def enqueuing(jobs: Sequence[JobRequest]) -> Call[list[Enqueued]]:
@@ -144,19 +181,16 @@ def enqueuing(jobs: Sequence[JobRequest]) -> Call[list[Enqueued]]:
     def read(row: Sequence[Sequence[str]]) -> list[Enqueued]:
         return [job._enqueued(job_id, outcome) for job, job_id, outcome in zip(jobs, *row, strict=True)]
 
-    if not all(isinstance(job, JobRequest) for job in jobs):
-        raise TypeError("enqueue_all expects jobs created by JobType.job")
-    if len(jobs) == 1 and jobs[0]._group is None and jobs[0]._trace_header is None:
+    has_parts = any(job._parts is not None for job in jobs)
+    if len(jobs) == 1 and not has_parts and jobs[0]._group is None and jobs[0]._trace_header is None:
         return Call(ONE, jobs[0]._parameters(), read)
-    return Call(MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read)
+    return Call(
+        WITH_PARTS if has_parts else MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read, has_parts=has_parts
+    )
 
 
 Written = tuple[int, str, str]
 """A job's position in its batch, its id and its outcome."""
-
-
-def _is_large(jobs: Sequence[JobRequest]) -> bool:
-    return all(isinstance(job, JobRequest) for job in jobs) and len(_cut(jobs, range(len(jobs)))) > 1
 
 
 def _limits_groups(jobs: Sequence[JobRequest]) -> Call[bool]:
@@ -165,7 +199,7 @@ def _limits_groups(jobs: Sequence[JobRequest]) -> Call[bool]:
     return Call(LIMITS_GROUPS, {"destinations": destinations}, lambda row: row[0], writes=False)
 
 
-def _parts(jobs: Sequence[JobRequest], is_limited: bool) -> list[Call[list[Written]]]:
+def _sorted_slices(jobs: Sequence[JobRequest], is_limited: bool) -> list[Call[list[Written]]]:
     """Splits a large batch into several statements. The jobs are sorted by id, so that overlapping calls do not deadlock.
 
     Returns an empty list if sorting would change the order within a group. If `is_limited`, the jobs without a group are one.
@@ -178,28 +212,26 @@ def _parts(jobs: Sequence[JobRequest], is_limited: bool) -> list[Call[list[Writt
                 return []
             last[group] = at
 
-    def part(positions: list[int]) -> Call[list[Written]]:
+    def call(positions: list[int]) -> Call[list[Written]]:
         def read(row: Sequence[Sequence[str]]) -> list[Written]:
             return list(zip(positions, row[0], row[1], strict=True))
 
         whole = enqueuing([jobs[at] for at in positions])
-        return Call(whole.sql, whole.parameters, read)
+        return Call(whole.sql, whole.parameters, read, has_parts=whole.has_parts)
 
-    return list(map(part, _cut(jobs, order)))
+    return list(map(call, slices(jobs, order)))
 
 
-def _cut(jobs: Sequence[JobRequest], order: Iterable[int]) -> list[list[int]]:
+def slices(jobs: Sequence[JobRequest], order: Iterable[int]) -> list[list[int]]:
     """Splits `order`, which holds indexes into `jobs`, into consecutive lists whose jobs each fit into one statement."""
-    parts: list[list[int]] = [[]]
-    characters = 0
+    found: list[list[int]] = [[]]
+    count = characters = 0
     for at in order:
-        characters += len(jobs[at]._payload)
-        if len(parts[-1]) == PART_JOBS_MAX or characters > PART_CHARACTERS_MAX:
-            parts.append([])
-            characters = len(jobs[at]._payload)
-        parts[-1].append(at)
-    return parts
-
-
-def _in_order(jobs: Sequence[JobRequest], written: list[Written]) -> list[Enqueued]:
-    return [jobs[at]._enqueued(job_id, outcome) for at, job_id, outcome in sorted(written)]
+        family = jobs[at]._with_parts()
+        length = sum(len(job._payload) for job in family)
+        count, characters = count + len(family), characters + length
+        if found[-1] and (count > SLICE_JOBS_MAX or characters > SLICE_CHARACTERS_MAX):
+            found.append([])
+            count, characters = len(family), length
+        found[-1].append(at)
+    return found

@@ -3,15 +3,13 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
+from typing import Any, Generic, Literal, TypeVar
 from zoneinfo import ZoneInfo
 
 from .._errors import InvalidSchedule
 from .call import Call
 from .payload import Codec
-
-if TYPE_CHECKING:
-    from .job_type import JobState
+from .status import JobState
 
 P = TypeVar("P")
 
@@ -44,7 +42,7 @@ class Schedule(Generic[P]):
     """`None` until a worker or the reconciler has seen the new or edited schedule, which takes up to a minute."""
     last_tick: datetime | None
     last_job_id: str | None
-    last_state: "JobState | None"
+    last_state: JobState | None
     """The state of the last tick's job, or `None` if there is none or it has been removed."""
     error: str | None
     """Why the schedule enqueues no jobs at present."""

@@ -1,7 +1,7 @@
 """The running attempt, as the code that a handler calls sees it: an ORM's listener, for example.
 
 A handler's return does not complete its job by itself. `finish` first checks that the handler was not told to stop, that no
-safeguard has refused one of its calls, and that it has left no rows unsaved.
+safeguard has refused one of its calls, that it has left no rows unsaved, and that what it has returned can be stored.
 """
 
 from __future__ import annotations
@@ -18,8 +18,10 @@ from typing import TYPE_CHECKING, Any
 
 from .deadline import require_not_stopped
 from .forks import ending_forks
+from .output import Continue, Output
 
 if TYPE_CHECKING:
+    from .._handler import Handler, Job
     from .._sqlalchemy.job_sessions import JobSessions
     from .strays import Lent
 
@@ -41,6 +43,10 @@ class Attempt:
     """The job's transaction, while the handler holds it."""
     refusal: BaseException | None = None
     """An error that fails the attempt even if the handler catches it, or if it is raised in another thread."""
+    handler: Handler | None = None
+    job: Job[Any] | None = None
+    output: Output | None = None
+    """The result or checkpoint that the handler has returned."""
     has_started: bool = False
     has_queried: bool = False
     """Whether Django has sent a statement for this attempt."""
@@ -78,30 +84,36 @@ def running(*, is_alone: bool, in_test: bool) -> Iterator[Attempt]:
             with sessions(attempt, in_test=in_test) as attempt.sessions:
                 yield attempt
     finally:
-        attempt.has_ended, attempt.sessions = True, None
+        attempt.has_ended, attempt.sessions, attempt.job = True, None, None
         _current.reset(token)
 
 
-def begin() -> Attempt:
+def begin(handler: Handler, job: Job[Any]) -> Attempt:
     """Is called just before the handler. It raises if the hook has failed."""
     attempt = current() or Attempt()
     if attempt.refusal:
         raise attempt.refusal
-    attempt.has_started = True
+    attempt.handler, attempt.job, attempt.has_started = handler, job, True
     return attempt
 
 
-def finish() -> None:
+def finish(returned: object) -> None:
     """Is called when the user's function has returned, and raises unless its work is whole."""
     if (attempt := current()) and not attempt.has_returned:
         if attempt.refusal:
             raise attempt.refusal
-        require_not_stopped()
+        require_not_stopped(continues=isinstance(returned, Continue))
         if attempt.sessions:
             attempt.sessions.require_saved()
         for check in list(attempt.checks.values()):
             check()
+        attempt.output = attempt.handler.output_of(returned) if attempt.handler else None
         attempt.has_returned = True
+
+
+def output() -> Output | None:
+    """Returns what the running attempt's handler has returned, in the form in which it is stored."""
+    return attempt.output if (attempt := current()) else None
 
 
 async def finish_async(handler: Awaitable[object]) -> None:
@@ -109,8 +121,8 @@ async def finish_async(handler: Awaitable[object]) -> None:
     sessions = (attempt := current()) and attempt.sessions
     try:
         with ending_forks():
-            await handler
-        finish()
+            returned = await handler
+        finish(returned)
     finally:
         if sessions:
             await sessions.close_async()

@@ -4,23 +4,37 @@ import json
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timezone
 from typing import Any, TypeVar
 
 from .._enqueuing.job_type import JobType
+from .._enqueuing.status import Parts
+from .._errors import PayloadError
 from .._handler import Death, Job
 
 P = TypeVar("P")
 
 # `tailcar_claim` returns further details in the setting `tailcar.job`. An older schema lacks that setting. The whole statement then
-# fails and rolls the claim back, so the job loses no attempt.
+# fails and rolls the claim back, so the job loses no attempt. The null leaves it to `Claim.job` to check for a checkpoint.
 CLAIM = """select action, job_id, token::text, payload::text, key, attempt, max_attempts, deferrals,
                   date_part('epoch', enqueued_at), current_setting('tailcar.job')
-             from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[])"""
+             from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[], null)"""
 # PostgreSQL evaluates this condition first. During a short pause the statement therefore changes nothing, and returns no row.
 CLAIM_UNLESS_PAUSED = f"{CLAIM} where tailcar_outbox.tailcar_short_pause(%s, %s::interval) is null"
-DETAILS = ("job_type", "group", "trace_header", "dead_reason", "last_error", "death", "unset_fields")
+DETAILS = (
+    "job_type",
+    "group",
+    "trace_header",
+    "dead_reason",
+    "last_error",
+    "death",
+    "unset_fields",
+    "parent_id",
+    "step",
+    "checkpoint",
+    "parts",
+)
 PERIODIC_KEY = re.compile(r"cron:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)Z(#\d+(:.+)?)?", re.ASCII | re.DOTALL)
 
 
@@ -47,6 +61,11 @@ class Claim:
     death: dict[str, Any] | None = None
     """The id, reason and error of the dead job, if this job was enqueued for it by `Pipeline.on_failure`. Otherwise `None`."""
     unset_fields: str | None = None
+    parent_id: str | None = None
+    step: int = 0
+    checkpoint: Any = None
+    """Plain JSON."""
+    parts: dict[str, int] | None = None
 
     @classmethod
     def of(cls, row: Sequence[Any]) -> "Claim":
@@ -54,19 +73,41 @@ class Claim:
         details = json.loads(more)
         if unset := details.get("unset_fields"):
             details["unset_fields"] = json.dumps(unset)
+        details["step"] = details["step"] or 0
         return cls(*columns, *map(details.get, DETAILS))
 
-    def job(self, job_type: JobType[P]) -> Job[P]:
-        return self._with(job_type._codec.decode(self.payload, self.unset_fields))
+    def job(self, job_type: JobType[P, Any, Any]) -> Job[P]:
+        job = self._with(job_type._codec.decode(self.payload, self.unset_fields))
+        if not self.step:
+            return job
+        # A handler that does not read the checkpoint would do the job's steps again.
+        if job_type._checkpoint is None:
+            raise PayloadError(f"the job has a checkpoint, but this release declares none for {job_type.name}")
+        return replace(job, checkpoint=job_type._checkpoint.decode(json.dumps(self.checkpoint)))
 
     def untyped_job(self) -> Job[dict[str, Any]]:
         return self._with(json.loads(self.payload))
 
     def _with(self, payload: P) -> Job[P]:
-        tick, counts = self._tick(), (self.attempt, self.max_attempts, self.deferrals)
-        enqueued_at = tick or datetime.fromtimestamp(self.enqueued_at, timezone.utc)
-        origin = (self.job_type, self.trace_header, read_death(self.death))
-        return Job(self.job_id, payload, self.key, *counts, enqueued_at, self.group, tick, *origin)
+        tick = self._tick()
+        return Job(
+            self.job_id,
+            payload,
+            self.key,
+            self.attempt,
+            self.max_attempts,
+            self.deferrals,
+            tick or datetime.fromtimestamp(self.enqueued_at, timezone.utc),
+            self.group,
+            tick,
+            self.job_type,
+            self.trace_header,
+            read_death(self.death),
+            self.checkpoint,
+            self.step,
+            self.parent_id,
+            Parts._of(self.parts),
+        )
 
     def _tick(self) -> datetime | None:
         """Returns the scheduled time of a periodic job, or `None` for any other job.

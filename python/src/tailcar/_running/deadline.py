@@ -100,9 +100,13 @@ def interrupted() -> Stopped:
     return Stopped("it was stopped by its worker", is_own_fault=False)
 
 
-def require_not_stopped() -> None:
-    """Raises if the running handler was told to stop. Its work may be cut short, although it has returned."""
-    if (stop_signal := _stop.current())._was_told:
+def require_not_stopped(*, continues: bool) -> None:
+    """Raises if the running handler was told to stop. Its work may be cut short, although it has returned.
+
+    A handler that `continues` has said how far it got, so it may end its step early for a shutdown.
+    """
+    stop_signal = _stop.current()
+    if stop_signal._was_told and (stop_signal._is_final or not continues):
         raise stop_signal._interruption or interrupted()
 
 

@@ -12,10 +12,12 @@ from typing import Literal
 
 from .._enqueuing.events import UNSENDABLE
 from .._errors import (
+    UNIQUE_VIOLATION,
     Blocked,
     Busy,
     Conflict,
     GroupBusy,
+    InvalidParts,
     InvalidSchedule,
     Later,
     PayloadError,
@@ -25,7 +27,7 @@ from .._errors import (
     causes,
     sqlstate,
 )
-from .._frames import last_frames
+from .._frames import HEADING, LINE_MAX, last_frames
 from .._libpq import libpq
 from .._masking import mask
 from .deadline import CutOff, Stopped
@@ -62,6 +64,9 @@ TEXT_MAX = 2000
 OUTBOX_LOST = "_tailcar_outbox_lost"
 # This attribute is set on the error of a Django task that has not asked for retries. Its job dies with the reason `TASK_FAILED`.
 NOT_RETRIED, TASK_FAILED = "_tailcar_not_retried", "TASK_FAILED"
+# This attribute is set on the error of any Django task. The stored traceback then ends with `CLASS_LINE` and the path of the
+# error's class, which Django's `TaskResult.errors` needs.
+OF_TASK, CLASS_LINE = "_tailcar_of_task", "\n  raised "
 
 
 @dataclass(frozen=True)
@@ -98,6 +103,8 @@ class Failure:
                     return cls("group_busy", text, cause.after)
                 case PayloadError() | InvalidSchedule():
                     return cls("permanent", text, reason="BAD_PAYLOAD")
+                case InvalidParts():
+                    return cls("permanent", text, reason="JOB_CONFLICT" if sqlstate(cause) == UNIQUE_VIOLATION else "BAD_PAYLOAD")
                 case Conflict():
                     return cls("permanent", text, reason="JOB_CONFLICT")
                 case CutOff() if not cause.is_own_fault:
@@ -121,6 +128,9 @@ class Failure:
     def with_frames(self, error: BaseException) -> str:
         """Returns the error's text for storing, followed by its traceback. A job that only has to wait gets no traceback."""
         frames = _storable(last_frames(error)) if self.kind in ("transient", "permanent") or self.reason == "SHUTDOWN" else ""
+        if (of_task := next((cause for cause in causes(error) if hasattr(cause, OF_TASK)), None)) is not None:
+            path = _storable(f"{type(of_task).__module__}.{type(of_task).__qualname__}")[:LINE_MAX]
+            frames += f"{'' if frames else HEADING}{CLASS_LINE}{path}" if self.kind in ("transient", "permanent") else ""
         return self.text[: TEXT_MAX - len(frames)] + frames
 
 

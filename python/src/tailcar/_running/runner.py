@@ -106,10 +106,10 @@ class Runner:
     def _run(self, handler: Handler, claim: Claim, clock: Clock, loop: Awaiter) -> None:
         """Runs the handler.
 
-        If the handler has a transaction, the job is marked as done in that transaction. Otherwise the caller must mark it as done
-        afterwards.
+        If the handler has a transaction, the job is marked as done in that transaction, or its step is stored. Otherwise the caller
+        must do so afterwards, with the attempt's output.
         """
-        job, attempt = self._read(handler, claim), _attempt.begin()
+        attempt = _attempt.begin(handler, job := self._read(handler, claim))
         if handler.has_transaction:
             connection = self.database.connection_to_lend()
             isolation = connection.prepare(handler)

@@ -88,7 +88,7 @@ def stop_signal() -> StopSignal:
     """Returns the running job's stop signal. It is set at a shutdown, a timeout or a cancellation, and when the attempt has ended.
 
     A handler that has read the signal as set has not succeeded, whether it then raises or returns. If the worker is shutting down,
-    that costs the job no attempt.
+    that costs the job no attempt, and a `Continue` that it returns still commits.
 
     Call this function in the handler, and pass the signal to any thread that you start. Outside a job the signal is never set.
     """

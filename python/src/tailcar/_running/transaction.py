@@ -13,6 +13,7 @@ from .._connections.driver import Connection
 from .._errors import Permanent, sqlstate
 from .._handler import Isolation
 from .._libpq import libpq
+from . import attempt as _attempt
 from .claim import Claim
 
 # This script runs at the start of a job's transaction. The idle timeout is long enough for a handler to wait for another service,
@@ -31,7 +32,11 @@ FINISH = """set constraints all immediate;
             close tailcar_guard; close all;
             select pg_catalog.set_config('role', pg_catalog.current_setting('tailcar.role'), false),
                    pg_catalog.set_config('search_path', pg_catalog.current_setting('tailcar.path'), false);
-            select tailcar_outbox.tailcar_finish('{job_id}', '{token}')"""
+            select tailcar_outbox.{call}"""
+WITHOUT_OUTPUT = "tailcar_finish('{job_id}', '{token}')"
+# Hexadecimal digits need no quoting, and mean the same whatever settings the handler has left behind.
+WITH_OUTPUT = """tailcar_finish_with('{job_id}', '{token}',
+                                     pg_catalog.convert_from(pg_catalog.decode('{output}', 'hex'), 'UTF8')::pg_catalog.jsonb)"""
 # Makes `tailcar_finish` keep waiting if another transaction has locked the job's row. Usually it soon gives up and the job is
 # retried, but a job with `max_attempts=1` cannot be retried and would die.
 ONLY_ATTEMPT = "set local tailcar.only_attempt = '{token}'; "
@@ -46,7 +51,7 @@ ENDED = (
 
 @contextmanager
 def completing(connection: Connection, isolation: Isolation | None, claim: Claim, idle_max: timedelta) -> Iterator[None]:
-    """Runs the block in a transaction that also completes the job of `claim`."""
+    """Runs the block in a transaction that also completes the job of `claim`, or its step."""
     # Parse both values to validate them, since they are formatted into SQL text.
     job_id, token = bytes.fromhex(claim.job_id).hex(), UUID(claim.token)
     idle_ms = min(max(int(idle_max.total_seconds() * 1000), 1000), SETTING_MAX)
@@ -55,7 +60,11 @@ def completing(connection: Connection, isolation: Isolation | None, claim: Claim
         try:
             yield
             finish = ONLY_ATTEMPT + FINISH if claim.max_attempts == 1 else FINISH
-            connection.execute(finish.format(job_id=job_id, token=token))
+            if output := _attempt.output():
+                call = WITH_OUTPUT.format(job_id=job_id, token=token, output=output.json.encode().hex())
+            else:
+                call = WITHOUT_OUTPUT.format(job_id=job_id, token=token)
+            connection.execute(finish.format(call=call, token=token))
         except BaseException as error:
             if _has_ended(connection):
                 raise Permanent("TRANSACTION_ENDED", ENDED) from error

@@ -18,7 +18,7 @@ A_WRITE = update(table("job", schema="tailcar_outbox"))
 FLUSHES_BEFORE_TEXT = not sqlalchemy.__version__.startswith(("1.", "2.0."))
 # A service on SQLAlchemy 1.4 can enqueue, but lacks the events that `unsaved` needs.
 IS_WATCHABLE = not sqlalchemy.__version__.startswith("1.")
-WITHOUT_CHANGE = (None, "unknown", "finished", "too_late", "unchanged")
+WITHOUT_CHANGE = (None, 0, "unknown", "finished", "too_late", "unchanged")
 
 
 def execute(db: Connection | Session | scoped_session[Any], call: Call[Any]) -> Row[Any]:
@@ -40,7 +40,7 @@ def execute(db: Connection | Session | scoped_session[Any], call: Call[Any]) -> 
 
 
 def _has_changed(call: Call[Any], row: Any) -> bool:
-    """Whether the call needs a commit. An enqueue returns a list of ids and one of outcomes, and the other calls an outcome."""
+    """Whether the call needs a commit. An enqueue returns a list of ids and one of outcomes, others an outcome or a count."""
     return call.writes and ("CREATED" in row[1] if isinstance(row[0], list) else row[0] not in WITHOUT_CHANGE)
 
 

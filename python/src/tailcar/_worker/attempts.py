@@ -5,6 +5,7 @@ Handlers with a transaction run only in a process that has one job at a time. Fo
 several threads can use it at once.
 """
 
+import json
 import time
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
@@ -19,6 +20,7 @@ from .._connections.login_guard import RETRY_SECONDS, LoginRefused
 from .._errors import CLAIM_LOST, Later, causes, sqlstate
 from .._handler import Handler, Isolation
 from .._pipeline import Pipeline
+from .._running import attempt as _attempt
 from .._running.claim import Claim
 from .._running.deadline import Stopped
 from .._running.failure import TASK_FAILED, Failure, explain, is_obstacle
@@ -173,10 +175,13 @@ class Attempts(Runner):
             if _report(claim, failure, error, control):
                 _log.dead(claim, error, handler)
             return
+        # A transaction has stored its output already. The parent process still wants to know of a step, since the next may follow.
+        output = _attempt.output()
+        done = {"output": json.loads(output.json)} if output and (output.is_step or not handler.has_transaction) else {}
         # Leave `done` in the buffer, so that the worker's parent process gets it together with the `ready` that follows, and can
         # complete this job and claim the next in one statement. With a `Pipeline.around` hook, send it at once, since the hook's
         # exit comes in between and may hang.
-        control.send({"done": {}}, flush=self._pipeline._hook is not None)
+        control.send({"done": done}, flush=self._pipeline._hook is not None)
 
     def _failure(self, handler: Handler, error: BaseException, began: float, control: Control) -> Failure:
         if sqlstate(error) == CLAIM_LOST:

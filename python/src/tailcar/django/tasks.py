@@ -10,11 +10,11 @@ import json
 import logging
 import re
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import cache
-from typing import Any, NoReturn, TypeVar
+from typing import Any, TypeVar
 from zoneinfo import ZoneInfo
 
 from django.core.exceptions import ImproperlyConfigured
@@ -23,32 +23,53 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules, import_string
 
-from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, frameworks_of
+from .. import _log
+from .._django import results as _results
+from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, framework_of, frameworks_of
 from .._django.task import ID_LENGTH, Arguments, checker_of, handler_of
 from .._enqueuing.call import Call
 from .._enqueuing.job_type import Cancellation, JobType
+from .._enqueuing.parts import enqueuing_one
+from .._enqueuing.plan import follow
+from .._enqueuing.request import DeadParts, JobRequest
 from .._enqueuing.schedule import Schedule, Scheduling, Unscheduling
-from .._errors import PayloadError
-from .._handler import Death, Timeout
-from .._log import current_job
+from .._enqueuing.status import Status, reading
+from .._errors import Error, PayloadError
+from .._handler import Death, Job, Timeout
 from .._pipeline import Pipeline
+from .._running import attempt as _attempt
 from .._running.claim import read_death
 from . import Django
 
-__all__ = ["Backend", "add_tasks", "cancel", "death", "get_schedule", "options", "schedule", "unschedule"]
+__all__ = [
+    "Backend",
+    "add_tasks",
+    "cancel",
+    "cancel_parts",
+    "current_job",
+    "death",
+    "enqueue_after",
+    "get_schedule",
+    "options",
+    "part",
+    "schedule",
+    "status",
+    "unschedule",
+]
 
 log = logging.getLogger("tailcar")
 
 F = TypeVar("F")
 
 CANCEL = "select lower(outcome) from tailcar_outbox.tailcar_cancel_job(:result_id)"
+CANCEL_PARTS = "select tailcar_outbox.tailcar_cancel_parts(:result_id)"
 
 # All declared tasks, by the backend's alias and the task's function. This is global, since each thread has a backend of its own.
 _declared: defaultdict[str, dict[object, Task[..., Any]]] = defaultdict(dict)
 
 
 class Backend(AnyVersionMixin, BaseTaskBackend):
-    """The task backend. It enqueues in the caller's transaction, and stores no results.
+    """The task backend. It enqueues in the caller's transaction, and stores a task's return value with its completion.
 
     Its OPTIONS in `TASKS` are `database` (an alias), `hook` (the dotted path of a function for `Pipeline.around`), and defaults for
     the arguments of the decorator `options`.
@@ -56,10 +77,11 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
 
     supports_defer = True
     supports_async_task = True
+    supports_get_result = True
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
-        given, known = dict(self.options), {each.name for each in fields(_Options)} - {"every", "on_failure"}
+        given, known = dict(self.options), {each.name for each in fields(_Options)} - {"every", "on_failure", "checkpoint"}
         self._database = given.pop("database", DEFAULT_DB_ALIAS)
         self._hook = given.pop("hook", None)
         if unknown := given.keys() - known:
@@ -81,26 +103,35 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
 
     def enqueue(self, task: Task[..., Any], args: Any, kwargs: Any) -> TaskResult[Any]:
         self.validate_task(task)
+        arguments = _arguments(frameworks_of(task)[0].new_result(task, args, kwargs))
+        return self._enqueue(task, arguments.args, arguments.kwargs, self._job_type(task).job(arguments, run_at=_run_at(task)))
+
+    def get_result(self, result_id: str) -> TaskResult[Any]:
+        stored = _results.reading(result_id).run(connections[self._database]) if _is_id(result_id) else None
+        if stored is None or (task := self._find(stored["job_type"])) is None:
+            raise framework_of(self).does_not_exist(result_id)
+        return _results.task_result(task, result_id, stored)
+
+    def _enqueue(self, task: Task[..., Any], args: Any, kwargs: Any, job: JobRequest) -> TaskResult[Any]:
         if task.priority:
             _warn_of_priority(task.module_path)
-        frameworks = frameworks_of(task)
-        result, run_at = frameworks[0].new_result(task, args, kwargs), task.run_after
-        if run_at and timezone.is_naive(run_at):
-            run_at = timezone.make_aware(run_at, timezone.get_default_timezone())
-        job = self._job_type(task).enqueue(connections[self._database], _arguments(result), run_at=run_at)
-        results = [result, *(each.new_result(task, args, kwargs) for each in frameworks[1:])]
-        results = [replace(each, id=job.id[:ID_LENGTH], enqueued_at=timezone.now()) for each in results]
-        for framework, enqueued in zip(frameworks, results, strict=True):
-            framework.signals["task_enqueued"].send(type(self), task_result=enqueued)
+        enqueued, frameworks = follow(enqueuing_one(job), connections[self._database]), frameworks_of(task)
+        values: dict[str, Any] = {"id": enqueued.id[:ID_LENGTH], "enqueued_at": timezone.now()}
+        results = [replace(each.new_result(task, args, kwargs), **values) for each in frameworks]
+        for framework, result in zip(frameworks, results, strict=True) if enqueued.is_new else ():
+            framework.signals["task_enqueued"].send(type(self), task_result=result)
         return results[0]
 
-    def get_result(self, result_id: str) -> NoReturn:
-        raise NotImplementedError("Tailcar does not store task results: have the task save its result to the database")
+    def _find(self, path: str) -> Task[..., Any] | None:
+        if path not in _by_path(self.alias):
+            # A web server imports only the tasks that it enqueues.
+            autodiscover_modules("tasks")
+        return _by_path(self.alias).get(path)
 
     def _options(self, task: Task[..., Any]) -> _Options:
         return replace(self._defaults, **getattr(task.func, "_tailcar_options", {}))
 
-    def _job_type(self, task: Task[..., Any]) -> JobType[Arguments]:
+    def _job_type(self, task: Task[..., Any]) -> JobType[Arguments, Any, Any]:
         return _job_type(task.module_path, task.queue_name, self._options(task))
 
 
@@ -113,11 +144,13 @@ def options(
     timeout: Timeout = ...,
     every: str | None = None,
     on_failure: Task[..., Any] | None = None,
+    checkpoint: type[Any] | None = None,
 ) -> Callable[[F], F]:
     """Decorates a task, above or below `@task`. Other backends ignore it.
 
     With `atomic`, the task's rows commit with its completion, and so exactly once. `every` is a cron expression, at whose ticks the
     task is enqueued without arguments. `on_failure` is a task that is enqueued with the same arguments whenever this one dies.
+    With `checkpoint`, the task may return `tailcar.Continue` with a value of that type, and `current_job` has it in the next step.
     A task that is not atomic dies of an exception, unless it has `retry_for` or `max_attempts`.
     `timeout` is as in `Pipeline.transaction`, and the other options are those of `JobType`.
     """
@@ -143,10 +176,61 @@ def cancel(result_id: str, backend: str = "default") -> Cancellation:
     A task that is running is stopped by its worker, and the rows of an atomic task cannot commit.
     """
     database = connections[_backend(backend)._database]
-    if not re.fullmatch(f"[0-9a-f]{{{ID_LENGTH}}}", result_id):
+    if not _is_id(result_id):
         return "unknown"
     outcome: Cancellation = Call(CANCEL, {"result_id": result_id}, lambda row: row[0]).run(database)
     return outcome
+
+
+def part(
+    task: Task[..., Any],
+    args: Sequence[object] = (),
+    kwargs: Mapping[str, object] | None = None,
+    *,
+    key: str | None = None,
+    group: str | None = None,
+    size: int = 1,
+    parts: Iterable[JobRequest] | None = None,
+    dead_parts: DeadParts = "hold",
+) -> JobRequest:
+    """Prepares a call of `task` as a part, for `enqueue_after` or `tailcar.add_parts`. The options are those of `JobType.job`."""
+    job_type, _ = _located(task)
+    arguments, run_at = _checked(task, args, kwargs), _run_at(task)
+    return job_type.job(arguments, key=key, group=group, run_at=run_at, size=size, parts=parts, dead_parts=dead_parts)
+
+
+def enqueue_after(
+    task: Task[..., Any],
+    args: Sequence[object] = (),
+    kwargs: Mapping[str, object] | None = None,
+    *,
+    parts: Iterable[JobRequest],
+    key: str | None = None,
+    group: str | None = None,
+    dead_parts: DeadParts = "hold",
+) -> TaskResult[Any]:
+    """Enqueues `parts`, and `task` to run once they have all ended, in the caller's transaction. See `JobType.enqueue`."""
+    job = part(task, args, kwargs, key=key, group=group, parts=parts, dead_parts=dead_parts)
+    return _backend(task.backend)._enqueue(task, args, kwargs or {}, job)
+
+
+def cancel_parts(result_id: str, backend: str = "default") -> int | None:
+    """Cancels a task's unfinished and dead parts, so that it runs next. See `JobType.cancel_parts`."""
+    database = connections[_backend(backend)._database]
+    return Call(CANCEL_PARTS, {"result_id": result_id}, lambda row: row[0]).run(database) if _is_id(result_id) else None
+
+
+def status(result_id: str, backend: str = "default", *, wait: timedelta | None = None) -> Status[Any] | None:
+    """Returns a task's state, progress, parts and return value, or `None` if there is no such task. See `JobType.status`."""
+    database = connections[_backend(backend)._database]
+    return follow(reading({"id": result_id}, None, _results.decode, wait), database) if _is_id(result_id) else None
+
+
+def current_job() -> Job[Arguments]:
+    """Returns the job of the running task, which has its `checkpoint`, `idempotency_key`, `parts` and `parent_id`."""
+    if not ((attempt := _attempt.current()) and attempt.job):
+        raise Error("no task of Tailcar's backend is running here: in a test, use tailcar.django.testing")
+    return attempt.job
 
 
 def schedule(
@@ -160,26 +244,22 @@ def schedule(
     group: str | None = None,
 ) -> Scheduling:
     """Creates or replaces the task's schedule with `key`, in the caller's transaction. See `JobType.schedule`."""
-    job_type, database = _scheduled(task)
-    if isinstance(args, str | Mapping):
-        raise TypeError(f"args must be a list of the task's arguments, not {args!r}")
+    job_type, database = _located(task)
+    arguments = _checked(task, args, kwargs)
     if task.run_after or task.queue_name != _declared[task.backend][task.func].queue_name:
         raise ValueError("a schedule cannot keep `run_after` or another queue: pass the task without `using`")
-    arguments = _arguments(frameworks_of(task)[0].new_result(task, args, kwargs or {}))
-    # Otherwise each tick would add a job that cannot run.
-    checker_of(task)(arguments)
     return job_type.schedule(database, arguments, key=key, cron=cron, zone=zone, group=group)
 
 
 def unschedule(task: Task[..., Any], key: str) -> Unscheduling:
     """Removes the task's schedule with `key`, in the caller's transaction."""
-    job_type, database = _scheduled(task)
+    job_type, database = _located(task)
     return job_type.unschedule(database, key)
 
 
 def get_schedule(task: Task[..., Any], key: str) -> Schedule[Arguments] | None:
     """Returns the task's schedule with `key`, if there is one. Its `payload` has the task's `args` and `kwargs`."""
-    job_type, database = _scheduled(task)
+    job_type, database = _located(task)
     return job_type.get_schedule(database, key)
 
 
@@ -188,7 +268,7 @@ def death() -> Death | None:
 
     Anywhere else it returns `None`.
     """
-    claim = current_job.get()
+    claim = _log.current_job.get()
     return read_death(claim.death) if claim else None
 
 
@@ -223,6 +303,7 @@ class _Options:
     every: str | None = None
     on_failure: str | None = None
     """The dotted path of the task that is enqueued when this one dies."""
+    checkpoint: type[Any] | None = None
 
     def has_retries(self) -> bool:
         """Whether the task is retried after an exception. It runs again after a crash in any case, while it has attempts."""
@@ -235,12 +316,31 @@ def _backend(alias: str) -> Backend:
     return found
 
 
-def _scheduled(task: Task[..., Any]) -> tuple[JobType[Arguments], BaseDatabaseWrapper]:
-    """Returns the job type and the database of a task's schedules."""
+def _located(task: Task[..., Any]) -> tuple[JobType[Arguments, Any, Any], BaseDatabaseWrapper]:
+    """Returns the job type and the database of a task."""
     if not hasattr(task, "module_path"):
         raise TypeError(f"expected a task, not {task!r}: pass the function itself, decorated with @task")
     backend = _backend(task.backend)
     return backend._job_type(task), connections[backend._database]
+
+
+def _is_id(result_id: object) -> bool:
+    return isinstance(result_id, str) and re.fullmatch(f"[0-9a-f]{{{ID_LENGTH}}}", result_id) is not None
+
+
+def _run_at(task: Task[..., Any]) -> datetime | None:
+    if task.run_after and timezone.is_naive(task.run_after):
+        return timezone.make_aware(task.run_after, timezone.get_default_timezone())
+    return task.run_after
+
+
+def _checked(task: Task[..., Any], args: Sequence[object], kwargs: Mapping[str, object] | None) -> Arguments:
+    """Raises unless the task can take the arguments. A mistake would otherwise show only in many jobs that cannot run."""
+    if isinstance(args, str | Mapping):
+        raise TypeError(f"args must be a list of the task's arguments, not {args!r}")
+    arguments = _arguments(frameworks_of(task)[0].new_result(task, args, kwargs or {}))
+    checker_of(task)(arguments)
+    return arguments
 
 
 def _arguments(result: TaskResult[Any]) -> Arguments:
@@ -270,9 +370,15 @@ def _by_path(backend: str) -> dict[str, Task[..., Any]]:
 
 
 @cache
-def _job_type(path: str, queue: str, chosen: _Options) -> JobType[Arguments]:
+def _job_type(path: str, queue: str, chosen: _Options) -> JobType[Arguments, Any, Any]:
     return JobType(
-        path, Arguments, destination=queue, retry_for=chosen.retry_for, max_attempts=chosen.max_attempts, max_age=chosen.max_age
+        path,
+        Arguments,
+        checkpoint=chosen.checkpoint,
+        destination=queue,
+        retry_for=chosen.retry_for,
+        max_attempts=chosen.max_attempts,
+        max_age=chosen.max_age,
     )
 
 

@@ -1,30 +1,33 @@
 """Lists and runs jobs inside Django's `TestCase`, whose transaction never commits. This module does not need pytest.
 
-`queued` and `run_queued` see only the jobs of that transaction, and so none that another test has left behind.
+Its functions see only the jobs of that transaction, and so none that another test has left behind.
 """
 
 import inspect
 import json
 from asyncio import CancelledError
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager, nullcontext
 from datetime import datetime, timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 from unittest.mock import patch
 
 from asgiref.sync import async_to_sync, sync_to_async
 from django.db import DEFAULT_DB_ALIAS, DatabaseError, connections, transaction
+from typing_extensions import Unpack
 
-from .._consumer.consumer import FAIL, FINISH_ALONE
+from .._consumer.consumer import FAIL, finishing_alone
 from .._django.project import pipeline_of_tasks
 from .._django.strays import identity_of
 from .._django.tenant import restoring_tenant
 from .._enqueuing.job_type import JobType
+from .._enqueuing.request import enqueuing
 from .._errors import Error
 from .._handler import Handler, Job
+from .._kit import Delivered, Kit, Options, request
 from .._log import about
-from .._outcome import DECLARE, MESSAGE, PUBLISHED, STATE, UNPARK, Outcome, PublishedEvent, declarations, fire
+from .._outcome import DECLARE, PUBLISHED, Outcome, PublishedEvent, declarations, fire
 from .._pipeline import Pipeline
 from .._running import attempt as _attempt
 from .._running import strays as _strays
@@ -38,24 +41,25 @@ from . import Django
 if TYPE_CHECKING:
     from .._django.framework import Task
 
-__all__ = ["fire_schedule", "published", "queued", "run_queued"]
+__all__ = ["fire_schedule", "published", "queued", "redrive", "run", "run_queued", "run_retries"]
 
-# Selects the pending jobs that this test has enqueued. `now()` is the time at which the test's transaction began.
-NEW = """from tailcar_outbox.outbox join tailcar_outbox.job using (job_id, job_type, destination)
-        where status = 'PENDING' and job.created_at >= now()"""
-LIST = f"""select job_id, payload::text, job_key, max_attempts, enqueued_at, group_name, job_type, job.trace_header
-           {NEW} order by sequence"""
-NEXT = f"""select job_id, job_type, destination, {MESSAGE}
-           {NEW} and next_attempt_at <= clock_timestamp() and job_id <> all(%s::text[])
-           order by sequence limit 1"""
+T = TypeVar("T")
+
+# Whether this test has enqueued the job. `now()` is the time at which the test's transaction began.
+IS_NEW = "job.created_at >= now()"
+LIST = f"""select job_id, payload::text, job_key, job.max_attempts, job.enqueued_at, group_name, job.job_type, job.trace_header,
+                  job.parent_id
+             from tailcar_outbox.tailcar_job_detail as job left join tailcar_outbox.outbox using (job_id)
+            where job.status in ('PENDING', 'WAITING') and {IS_NEW}
+            order by sequence, job.enqueued_at"""
 LEASE = timedelta(hours=1)
 
 
 def queued(using: str = DEFAULT_DB_ALIAS) -> list[Job[dict[str, Any]]]:
-    """Returns the jobs that have not run yet, including scheduled ones, oldest first. Their payloads are plain JSON."""
+    """Returns the jobs that have not run yet, oldest first, and then the parents that wait. Their payloads are plain JSON."""
     return [
-        Job(job_id, json.loads(payload), key, 1, max_attempts, 0, due, group, None, job_type, trace)
-        for job_id, payload, key, max_attempts, due, group, job_type, trace in _rows(using, LIST)
+        Job(job_id, json.loads(payload), key, 1, max_attempts, 0, due, group, None, job_type, trace, parent_id=parent_id)
+        for job_id, payload, key, max_attempts, due, group, job_type, trace, parent_id in _rows(using, LIST)
     ]
 
 
@@ -65,60 +69,87 @@ def published(queue: str, using: str = DEFAULT_DB_ALIAS) -> list[PublishedEvent]
     return [PublishedEvent(*fields) for fields in json.loads(events)]
 
 
-def fire_schedule(scheduled: "Task[..., Any] | JobType[Any]", key: str, using: str = DEFAULT_DB_ALIAS) -> datetime:
+def fire_schedule(scheduled: "Task[..., Any] | JobType[Any, Any, Any]", key: str, using: str = DEFAULT_DB_ALIAS) -> datetime:
     """Enqueues the job of the next tick of a task's or job type's stored schedule, and returns that tick.
 
     The job is due at once, for `run_queued`. Each call takes the next tick.
     """
     if not isinstance(scheduled, JobType):
-        from .tasks import _scheduled
+        from .tasks import _located
 
-        scheduled, database = _scheduled(scheduled)
+        scheduled, database = _located(scheduled)
         using = database.alias
-    return fire(lambda sql, parameters: next(iter(_rows(using, sql, *parameters)), ()), scheduled, key)
+    return fire(partial(_first_row, using), scheduled, key)
 
 
-def run_queued(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
-    """Makes one attempt at each job that is due, including jobs that are enqueued meanwhile by handlers or by `on_failure`.
+def run_queued(pipeline: Pipeline[Any] | None = None, *, steps: int | None = None) -> list[Outcome]:
+    """Runs each job that is due, including jobs that are enqueued or released meanwhile, to its end or for at most `steps` steps.
 
     Limits and timeouts are ignored. The pipeline's lifespan lasts for the call.
 
     Without `pipeline` it runs the service's tasks, as `manage.py tailcar worker` does.
     """
-    pipeline = pipeline or pipeline_of_tasks()
+    return _with_kit(pipeline, lambda kit, _: kit.run_queued(steps=steps))
+
+
+def run_retries(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
+    """Like `run_queued`, but first runs each job that waits for a retry or has snoozed, however long it has to wait."""
+    return _with_kit(pipeline, lambda kit, _: kit.run_retries())
+
+
+def redrive(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
+    """Like `run_queued`, but first redrives the dead jobs. A released parent's parts stay dead."""
+    return _with_kit(pipeline, lambda kit, _: kit.redrive(None))
+
+
+def run(
+    task: "Task[..., Any]",
+    args: Sequence[object] = (),
+    kwargs: Mapping[str, object] | None = None,
+    *,
+    pipeline: Pipeline[Any] | None = None,
+    **options: Unpack[Options],
+) -> Outcome:
+    """Enqueues a task, and runs it to its end: first its parts, and then each of its steps. Other jobs stay queued.
+
+    The options are `key`, `group`, `parts` and `dead_parts`, as in `enqueue_after`, and a periodic task's `tick`.
+    """
+    from .tasks import _checked, _located
+
+    job = request(_located(task)[0], _checked(task, args, kwargs), options)
+    return _with_kit(pipeline, lambda kit, using: kit.run(enqueuing([job]).run(connections[using])[0].id))
+
+
+def _with_kit(given: Pipeline[Any] | None, use: Callable[[Kit, str], T]) -> T:
+    pipeline = given or pipeline_of_tasks()
     if not isinstance(pipeline._driver, Django):
         raise TypeError("only a Pipeline(Django()) can run in a test's transaction")
-    run = partial(_run_due, pipeline, pipeline._driver._using)
-    if pipeline._lifespan is None:
-        return run()
-    if isinstance(lifespan := pipeline._lifespan(), AbstractAsyncContextManager):
-        return async_to_sync(_within)(lifespan, run)
-    with lifespan:
-        return run()
-
-
-async def _within(lifespan: AbstractAsyncContextManager[object], run: Callable[[], list[Outcome]]) -> list[Outcome]:
-    # asgiref runs `run` in the test's thread, and the async handlers that it calls on this event loop.
-    async with lifespan:
-        return await sync_to_async(run)()
-
-
-def _run_due(pipeline: Pipeline[Any], using: str) -> list[Outcome]:
+    using = pipeline._driver._using
     if pipeline._failure_jobs:
         _rows(using, DECLARE, declarations(pipeline))
-    outcomes: dict[str, Outcome] = {}
-    while found := _rows(using, NEXT, list(outcomes)):
-        [(job_id, job_type, destination, message)] = found
-        if job_type not in pipeline._handlers:
-            raise Error(f"the pipeline has no handler for {job_type} jobs")
-        _rows(using, UNPARK, job_id)
-        claim = Claim.of(_rows(using, CLAIM, destination, message, LEASE, None)[0])
-        error = new_context({}).run(_run, pipeline, claim, using) if claim.action == "RUN" else None
-        outcomes[job_id] = Outcome(_rows(using, STATE, job_id)[0][0], error)
-    return list(outcomes.values())
+    kit = Kit(pipeline, partial(_first_row, using), partial(_deliver, pipeline, using), IS_NEW, skips_unknown_types=False)
+    if pipeline._lifespan is None:
+        return use(kit, using)
+    if isinstance(lifespan := pipeline._lifespan(), AbstractAsyncContextManager):
+        return async_to_sync(_within)(lifespan, partial(use, kit, using))
+    with lifespan:
+        return use(kit, using)
 
 
-def _run(pipeline: Pipeline[Any], claim: Claim, using: str) -> BaseException | None:
+async def _within(lifespan: AbstractAsyncContextManager[object], call: Callable[[], T]) -> T:
+    # asgiref runs `call` in the test's thread, and the async handlers that it calls on this event loop.
+    async with lifespan:
+        return await sync_to_async(call)()
+
+
+def _deliver(pipeline: Pipeline[Any], using: str, _: str, destination: str, message: str) -> Delivered:
+    if (job_type := json.loads(message)["event_type"]) not in pipeline._handlers:
+        raise Error(f"the pipeline has no handler for {job_type} jobs")
+    claim = Claim.of(_rows(using, CLAIM, destination, message, LEASE, None)[0])
+    return new_context({}).run(_run, pipeline, claim, using) if claim.action == "RUN" else Delivered(None, False)
+
+
+def _run(pipeline: Pipeline[Any], claim: Claim, using: str) -> Delivered:
     handler, result = pipeline._handlers[claim.job_type], AttemptResult()
     with (
         _kept_open(),
@@ -131,12 +162,12 @@ def _run(pipeline: Pipeline[Any], claim: Claim, using: str) -> BaseException | N
         try:
             with transaction.atomic(using) if handler.has_transaction else _like_autocommit(using):
                 _call(handler, claim, using)
-                _rows(using, FINISH_ALONE, claim.job_id, claim.token)
+                _first_row(using, *finishing_alone(claim, attempt.output))
         except (Exception, SystemExit, CancelledError) as error:
             result.error, failure = error, Failure.of(error, lambda: False)
             ending = [failure.kind, failure.with_frames(error), failure.wait, failure.reason]
             _rows(using, FAIL, claim.job_id, "", claim.token, *ending)
-        return result.error
+        return Delivered(result.error, result.error is None and attempt.output is not None and attempt.output.is_step)
 
 
 def _call(handler: Handler, claim: Claim, using: str) -> None:
@@ -144,7 +175,7 @@ def _call(handler: Handler, claim: Claim, using: str) -> None:
         await awaitable
 
     job, database = claim.job(handler.job_type), connections[using]
-    _attempt.begin()
+    _attempt.begin(handler, job)
     with _strays.refusing(_strays.Lent(identity_of(database), database)) if handler.has_transaction else nullcontext():
         if inspect.isawaitable(returned := handler(job, *[database] * handler.has_transaction)):
             async_to_sync(wait)(returned)
@@ -180,7 +211,15 @@ def _like_autocommit(using: str) -> Iterator[None]:
             transaction.savepoint_rollback(str(savepoint), using)
 
 
+def _first_row(using: str, sql: str, parameters: Any) -> Sequence[Any]:
+    return next(iter(_execute(using, sql, parameters)), ())
+
+
 def _rows(using: str, sql: str, *parameters: Any) -> list[tuple[Any, ...]]:
+    return _execute(using, sql, parameters)
+
+
+def _execute(using: str, sql: str, parameters: Any) -> list[tuple[Any, ...]]:
     if not connections[using].in_atomic_block:
         raise Error("this must run inside a TestCase's transaction; for a test that commits, use the tailcar_jobs fixture")
     with connections[using].cursor() as cursor:

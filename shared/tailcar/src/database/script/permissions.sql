@@ -118,6 +118,7 @@ on_functions (name, callers) as (values
     ('tailcar_cancel', '{operator}'),
     ('tailcar_reschedule_job', '{writer, collector, inbox, consumer}'),
     ('tailcar_job_status', '{writer, collector, inbox, consumer, api, operator, monitor}'),
+    ('tailcar_task_result', '{writer, collector, inbox, consumer}'),
     ('tailcar_enqueue_parent', '{writer, collector, inbox, consumer}'),
     ('tailcar_add_parts', '{writer, collector, inbox, consumer}'),
     ('tailcar_insert_parts', '{writer, collector, inbox, consumer}'),

@@ -1,0 +1,60 @@
+"""Enqueues a parent with its parts, and adds parts to it later. The rules about both are in SQL."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from .call import Call
+from .plan import Plan, follow, follow_async
+from .request import Enqueued, JobRequest, enqueuing, is_in_transaction, requests, slices
+
+INSERT = """select coalesce(array_agg(job_id order by ordinality), '{}'),
+                   coalesce(array_agg(coalesce(difference, outcome) order by ordinality), '{}')
+              from tailcar_outbox.tailcar_insert_parts(:parent_id, cast(cast(:jobs as text) as json)) with ordinality"""
+
+
+def add_parts(db: object, parent_id: str | None, parts: Iterable[JobRequest]) -> list[Enqueued]:
+    """Adds parts, from `JobType.job`, to a parent that is still waiting. A part's handler passes `job.parent_id`.
+
+    Raises `InvalidParts` if the parent is unknown, released or cancelled, or if a part conflicts with an existing job.
+    """
+    return follow(adding(parent_id, parts), db)
+
+
+async def add_parts_async(db: object, parent_id: str | None, parts: Iterable[JobRequest]) -> list[Enqueued]:
+    """`add_parts` for an asynchronous connection or session."""
+    return await follow_async(adding(parent_id, parts), db)
+
+
+def adding(parent_id: str | None, parts: Iterable[JobRequest]) -> Plan[list[Enqueued]]:
+    # The SQL function takes a null for the wish to enqueue ordinary jobs.
+    if not isinstance(parent_id, str):
+        raise TypeError(f"parent_id must be a job's id, not {parent_id!r}: only a part has a `job.parent_id`")
+    added: list[Enqueued] = []
+    for some in (yield from _in_slices(requests(parts))):
+        added += yield _inserting(parent_id, some)
+    return added
+
+
+def enqueuing_one(job: JobRequest) -> Plan[Enqueued]:
+    """Writes a job. If it has more parts than fit into one statement, further statements add the rest."""
+    first, *rest = yield from _in_slices(job._parts or ())
+    enqueued: Enqueued = (yield enqueuing([replace(job, _parts=first) if rest else job]))[0]
+    for some in rest if enqueued.is_new else ():
+        yield _inserting(enqueued.id, some)
+    return enqueued
+
+
+def _in_slices(parts: Sequence[JobRequest]) -> Plan[list[Sequence[JobRequest]]]:
+    """In autocommit mode the parts stay together, or the parent could be released between two statements."""
+    found = slices(parts, range(len(parts)))
+    if len(found) == 1 or not (yield from is_in_transaction()):
+        return [parts]
+    return [[parts[at] for at in positions] for positions in found]
+
+
+def _inserting(parent_id: str, parts: Sequence[JobRequest]) -> Call[list[Enqueued]]:
+    def read(row: Sequence[Sequence[str]]) -> list[Enqueued]:
+        return [Enqueued(job_id, is_new=outcome == "CREATED") for job_id, outcome in zip(row[0], row[1], strict=True)]
+
+    jobs = f"[{', '.join(part._json(is_part=True) for part in parts)}]"
+    return Call(INSERT, {"parent_id": parent_id, "jobs": jobs}, read, has_parts=True)

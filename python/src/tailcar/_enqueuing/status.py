@@ -1,0 +1,92 @@
+"""Reads a job's state, progress, result and error with one statement, and waits for its end by repeating that."""
+
+import json
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Generic, Literal, NamedTuple, TypeVar
+
+from .._errors import Error
+from .call import Call
+from .plan import Plan
+
+R = TypeVar("R")
+
+JobState = Literal["scheduled", "waiting", "queued", "running", "retrying", "succeeded", "dead", "cancelled"]
+FINISHED = ("succeeded", "dead", "cancelled")
+
+STATUS = """select id, job_type, state, done, total, cast(result as text), error, dead_reason, steps, cast(parts as text),
+                   current_setting('transaction_isolation'), now(), pg_current_xact_id_if_assigned() is not null
+              from tailcar_outbox.tailcar_job_status({})"""
+BY_KEY, BY_ID = STATUS.format(":job_type, :key"), STATUS.format(":id")
+# The pause between two looks grows from the first value to the longest.
+FIRST_PAUSE_SECONDS = 0.02
+LONGEST_PAUSE_SECONDS = 0.5
+
+
+class Progress(NamedTuple):
+    done: int
+    total: int | None
+
+
+@dataclass(frozen=True)
+class Parts:
+    """How many parts a job has, and how many of them have ended in each way. Their own parts are not counted."""
+
+    total: int
+    succeeded: int
+    dead: int
+    cancelled: int
+
+    @classmethod
+    def _of(cls, counts: dict[str, int] | None) -> "Parts | None":
+        return None if counts is None else cls(counts["total"], counts["succeeded"], counts["dead"], counts["cancelled"])
+
+
+@dataclass(frozen=True)
+class Status(Generic[R]):
+    """What has become of a job, as of one instant."""
+
+    id: str
+    state: JobState
+    progress: Progress | None
+    """What the job's last step has reported, or else the sizes of its parts that have succeeded, and of all its parts."""
+    result: R | None
+    """What the handler has returned, once the job has succeeded."""
+    error: str | None
+    """The last error of a job that has not succeeded."""
+    dead_reason: str | None
+    steps: int
+    """How many checkpoints the job has committed."""
+    parts: Parts | None
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether the job has succeeded, is dead, or was cancelled."""
+        return self.state in FINISHED
+
+
+def reading(
+    parameters: dict[str, object], job_type: str | None, decode: Callable[[str], R] | None, wait: timedelta | None
+) -> Plan[Status[R] | None]:
+    """Finds a job by `id`, or by `job_type` and `key`. A job of another type than `job_type` counts as unknown."""
+    if not isinstance(wait, timedelta | None):
+        raise TypeError(f"wait must be a timedelta, not {wait!r}")
+    call = Call(BY_ID if "id" in parameters else BY_KEY, parameters, tuple, writes=False)
+    until, pause, began_before = time.monotonic() + (wait or timedelta()).total_seconds(), FIRST_PAUSE_SECONDS, None
+    while True:
+        job_id, its_type, state, done, total, result, error, reason, steps, parts, isolation, began, has_written = yield call
+        if job_id is None or job_type not in (None, its_type):
+            return None
+        if state in FINISHED or (left := until - time.monotonic()) <= 0:
+            progress = None if done is None else Progress(done, total)
+            result = decode(result) if decode and result is not None else None
+            return Status(job_id, state, progress, result, error, reason, steps, Parts._of(parts and json.loads(parts)))
+        if has_written:
+            raise Error("cannot wait for a job in a transaction that has written, since the job may need its commit: commit first")
+        # Two statements have the same `now()` only if they share a transaction.
+        if began == began_before and not isolation.startswith("read "):
+            raise Error(f"cannot wait for a job in a transaction at {isolation}, which sees no new commits: use autocommit")
+        yield min(pause, left)
+        pause, began_before = min(1.5 * pause, LONGEST_PAUSE_SECONDS), began

@@ -1,0 +1,179 @@
+"""Results, steps and parts of tasks, for Django's own runner. test_django_tasks.py copies them into the manual's project."""
+
+import pickle
+from datetime import datetime, timedelta, timezone
+from importlib import import_module
+
+import django
+import tailcar
+from django.db import connection
+from django.test import TestCase
+from shop.models import Order
+from tailcar.django.tasks import cancel, cancel_parts, current_job, enqueue_after, options, part, status
+from tailcar.django.testing import queued, redrive, run, run_queued, run_retries
+
+FRAMEWORK = "django.tasks" if django.VERSION >= (6, 0) else "django_tasks"
+task, signals, exceptions = (
+    import_module(FRAMEWORK).task,
+    import_module(f"{FRAMEWORK}.signals"),
+    import_module(f"{FRAMEWORK}.exceptions"),
+)
+
+
+class Refused(Exception):
+    pass
+
+
+@task
+def evaluate(source, **_):
+    return eval(source)
+
+
+@task(takes_context=True)
+@options(max_attempts=3)
+def flaky(context, failures):
+    if context.attempt <= failures:
+        raise Refused(f"attempt {context.attempt}")
+    return context.attempt
+
+
+@task
+@options(atomic=True, checkpoint=int)
+async def pages(count):
+    page = current_job().checkpoint or 0
+    if page == count:
+        return {"pages": count}
+    await Order.objects.acreate(email=str(page))
+    return tailcar.Continue(page + 1, progress=(page + 1, count))
+
+
+@task
+def count_orders():
+    return [Order.objects.count(), current_job().parts.succeeded, current_job().parts.cancelled]
+
+
+@task
+@options(atomic=True)
+def split():
+    tailcar.add_parts(connection, current_job().parent_id, [part(pages, [1])])
+
+
+class Results(TestCase):
+    def test_result_follows_its_task_from_ready_to_successful(self):
+        result = evaluate.using(queue_name="spare").enqueue("{1: (2, 3.5)}", unused=True)
+        found = evaluate.get_result(result.id)
+        self.assertTrue(evaluate.get_backend().supports_get_result)
+        self.assertEqual((found.status, found.attempts, found.started_at, found.task.queue_name), ("READY", 0, None, "spare"))
+        self.assertEqual((found.id, found.args, found.kwargs), (result.id, result.args, {"unused": True}))
+        self.assertRaisesMessage(ValueError, "has not finished", lambda: found.return_value)
+
+        run_queued()
+        result.refresh()
+
+        self.assertEqual(
+            (result.status, result.return_value, result.errors, result.attempts), ("SUCCESSFUL", {"1": [2, 3.5]}, [], 1)
+        )
+        self.assertEqual(result.started_at, result.last_attempted_at)
+        self.assertLessEqual(result.started_at, result.finished_at)
+        self.assertIs(pickle.loads(pickle.dumps(type(result))), type(result))
+
+    def test_running_task_finds_its_own_result(self):
+        self.assertEqual(run(evaluate, ["evaluate.get_result(current_job().id[:32]).status"]).result, "RUNNING")
+
+    async def test_result_is_read_in_async_code(self):
+        later = datetime(2100, 1, 1, tzinfo=timezone.utc)
+        result = await evaluate.using(run_after=later).aenqueue("1")
+
+        self.assertEqual((await evaluate.aget_result(result.id)).task.run_after, later)
+
+    def test_each_failed_attempt_is_an_error_of_its_class(self):
+        recovers, dies = flaky.enqueue(1), flaky.enqueue(3)
+        run_queued(), run_retries(), run_retries()
+        recovers.refresh(), dies.refresh()
+
+        self.assertEqual((recovers.return_value, recovers.attempts, len(recovers.errors)), (2, 2, 1))
+        self.assertEqual((dies.status, [error.exception_class for error in dies.errors]), ("FAILED", 3 * [Refused]))
+        self.assertRegex(dies.errors[2].traceback, r"(?s)attempt 3.*in flaky$")
+        self.assertRaisesMessage(ValueError, "Task failed", lambda: dies.return_value)
+        self.assertEqual([each.state for each in redrive()], ["retrying"])
+
+    def test_cancelled_task_has_failed(self):
+        cancel((result := evaluate.enqueue("1")).id)
+        result.refresh()
+
+        [error] = result.errors
+        self.assertEqual((result.status, error.exception_class, "CANCELLED" in error.traceback), ("FAILED", tailcar.Error, True))
+
+    def test_value_that_cannot_be_stored_fails_only_its_reading(self):
+        for source in ("Order.objects.create()", "'x' * 70_000", "'\\0'", "float('nan')", "b'\\xff'"):
+            with self.subTest(source):
+                result = evaluate.enqueue(source)
+                run_queued()
+                result.refresh()
+
+                self.assertEqual(result.status, "SUCCESSFUL")
+                self.assertRaisesMessage(ValueError, "return value was not stored", getattr, result, "return_value")
+
+    def test_only_tasks_have_results(self):
+        enqueue = "select job_id from tailcar_outbox.tailcar_enqueue_job(%s, %s::jsonb, destination => 'default')"
+        with connection.cursor() as cursor:
+            ids = []
+            for job in (("mail", '{"args": [], "kwargs": {}}'), (evaluate.module_path, '{"args": [], "kwargs": {}, "token": 1}')):
+                cursor.execute(enqueue, job)
+                ids.append(cursor.fetchone()[0][:32])
+                cursor.execute("select tailcar_outbox.tailcar_task_result(%s)", ids[-1:])
+                self.assertEqual(cursor.fetchone(), (None,))
+
+        for unknown in (*ids, "0" * 32, "", "\0", 123):
+            self.assertRaises(exceptions.TaskResultDoesNotExist, evaluate.get_result, unknown)
+        self.assertRaises(exceptions.TaskResultMismatch, flaky.get_result, evaluate.enqueue("1").id)
+
+
+class StepsAndParts(TestCase):
+    def test_task_in_steps_reports_progress_and_finishes_once(self):
+        finished = []
+
+        def note(task_result, **_):
+            finished.append(task_result.return_value)
+
+        signals.task_finished.connect(note)
+        result = pages.enqueue(3)
+
+        run_queued(steps=2)
+        result.refresh()
+        self.assertEqual((result.status, status(result.id).progress, finished), ("RUNNING", (2, 3), []))
+
+        run_queued()
+        self.assertEqual((status(result.id, wait=timedelta(seconds=1)).result, finished), ({"pages": 3}, [{"pages": 3}]))
+        self.assertEqual(Order.objects.count(), 3)
+
+    def test_task_without_a_checkpoint_cannot_continue(self):
+        self.assertEqual(run(evaluate, ["tailcar.Continue(1)"]).error.reason, "BAD_CHECKPOINT")
+
+    def test_task_runs_after_its_parts(self):
+        result = enqueue_after(count_orders, parts=[part(pages, [2], size=2), part(split)], key="import")
+        self.assertEqual((status(result.id).state, status(result.id).progress, len(queued())), ("waiting", (0, 3), 3))
+        self.assertEqual(enqueue_after(count_orders, parts=[], key="import").id, result.id)
+
+        run_queued()
+        result.refresh()
+
+        self.assertEqual(result.return_value, [3, 3, 0])
+
+    def test_parts_can_be_cancelled(self):
+        result = enqueue_after(count_orders, parts=[part(pages, [2])])
+
+        self.assertEqual((cancel_parts(result.id), run_queued()[0].result), (1, [0, 0, 1]))
+
+    def test_part_with_wrong_arguments_is_refused(self):
+        self.assertRaises(tailcar.PayloadError, part, pages, [])
+
+    def test_kit_gives_a_task_its_group_and_tick(self):
+        outcome = run(
+            evaluate,
+            ["[current_job().group, current_job().tick.year]"],
+            group="acme",
+            tick=datetime.now(timezone.utc).replace(year=2024, day=1),
+        )
+
+        self.assertEqual(outcome.result, ["acme", 2024])
