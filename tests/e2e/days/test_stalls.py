@@ -125,9 +125,9 @@ def test_job_that_used_up_its_invocation_waits_as_after_a_crash_and_is_advised_t
 
         [[attempts, wait]] = day.rows("select attempt_count, date_part('epoch', next_attempt_at - now()) from jobs")
         assert attempts == 1 and waits[0] < wait <= waits[1]
-        assert "chain of jobs" in said(day, "show", "slow")
+        assert "into steps" in said(day, "show", "slow")
         day.rows("select tailcar_record_death(outbox, 'ATTEMPTS_EXHAUSTED', null) from outbox")
-        assert "chain of jobs" in said(day, "dead")
+        assert "into steps" in said(day, "dead")
 
 
 def test_thread_that_ignores_its_types_timeout_has_used_up_its_invocation(server):

@@ -27,7 +27,7 @@ pub enum Action {
     Redrive(DeadJobs),
     /// Acknowledge dead jobs without running them again.
     Dismiss(DeadJobs),
-    /// Cancel waiting jobs by filter, or any job by id or key.
+    /// Cancel waiting jobs by filter, or any job by id or key. Cancelling a parent cancels its parts too.
     Cancel(WaitingJobs),
     /// Run waiting jobs now. Scheduled jobs are included only if selected by id, key or --state.
     ///
@@ -108,7 +108,10 @@ impl DeadJobs {
         }
         let mut selection = Request::new(action);
         match &self.jobs[..] {
-            [] => selection.filter = Some(RequestFilter { reason: self.reason, ..self.scope.into() }),
+            [] => {
+                selection.filter =
+                    Some(RequestFilter { reason: self.reason, ..self.scope.filter(target).await? })
+            }
             [name] => match jobs::candidates(target, name).await {
                 Ok(ids) if !ids.is_empty() => {
                     selection.job_ids = Some(vec![jobs::only(name, &ids)?.try_into()?]);
@@ -122,10 +125,11 @@ impl DeadJobs {
                     // here, since it rejects the rare hashes that are short.
                     if !name.chars().all(|digit| digit.is_ascii_hexdigit()) {
                         eprintln!(
-                            "{name:?} is not a key, an id or a cause. To filter the dead jobs, use --reason, --destination, --type or --group."
+                            "{name:?} is not a key, an id or a cause. To filter the dead jobs, use --reason, --destination, --type, --group or --parent."
                         );
                     }
-                    selection.filter = Some(RequestFilter { cause: Some(name.clone()), ..self.scope.into() });
+                    selection.filter =
+                        Some(RequestFilter { cause: Some(name.clone()), ..RequestFilter::default() });
                 }
             },
             names => selection.job_ids = Some(by_name(target, names).await?),
@@ -154,8 +158,8 @@ pub struct WaitingJobs {
     /// Job ids or keys. Alternatively, use a filter such as --destination.
     #[arg(required_unless_present = "filter", conflicts_with = "filter")]
     jobs: Vec<String>,
-    /// Select jobs in this state. Required when cancelling by filter.
-    #[arg(long, group = "filter", value_parser = ["scheduled", "queued", "retrying"])]
+    /// Select jobs in this state. Cancelling by filter requires this or --parent. Only cancel takes `waiting`, for parents.
+    #[arg(long, group = "filter", value_parser = ["scheduled", "queued", "retrying", "waiting"])]
     state: Option<String>,
     #[command(flatten)]
     scope: Scope,
@@ -167,10 +171,15 @@ impl WaitingJobs {
     async fn order(self, action: wire::Action, target: &Target) -> Result<Order, Error> {
         let mut selection = Request::new(action);
         match &self.jobs[..] {
-            [] if action == wire::Action::Cancel && self.state.is_none() => {
-                return Err("cancel requires a state: add --state with scheduled, queued or retrying".into());
+            [] if action == wire::Action::Cancel && self.state.is_none() && self.scope.parent.is_none() => {
+                return Err(
+                    "cancel requires a state: add --state with scheduled, queued, retrying or waiting".into(),
+                );
             }
-            [] => selection.filter = Some(RequestFilter { state: self.state, ..self.scope.into() }),
+            [] => {
+                selection.filter =
+                    Some(RequestFilter { state: self.state, ..self.scope.filter(target).await? })
+            }
             names => selection.job_ids = Some(by_name(target, names).await?),
         }
         Ok(Order { selection, consent: self.consent, rate: None })
@@ -188,11 +197,16 @@ struct Scope {
     /// Select jobs in this group.
     #[arg(long, group = "filter", value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
+    /// Select the parts of this job, but not the job itself.
+    #[arg(long, group = "filter", value_name = "ID_OR_KEY", value_parser = NonEmptyStringValueParser::new())]
+    parent: Option<String>,
 }
 
-impl From<Scope> for RequestFilter {
-    fn from(Scope { destination, job_type, group }: Scope) -> Self {
-        Self { destination, job_type, group, ..Self::default() }
+impl Scope {
+    async fn filter(self, target: &Target) -> Result<RequestFilter, Error> {
+        let Self { destination, job_type, group, parent } = self;
+        let parent = by_name(target, parent.as_slice()).await?.pop();
+        Ok(RequestFilter { destination, job_type, group, parent, ..RequestFilter::default() })
     }
 }
 

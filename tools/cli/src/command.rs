@@ -19,6 +19,7 @@ use crate::output::{self, Format};
 use crate::python::{self, App, bundle};
 use crate::stack::Stack;
 use crate::target::Target;
+use crate::wait::{GaveUp, Wait};
 use crate::{Error, database_url, events, schedules, smoke, spellings, status, table};
 
 const HANDLERS_ACCOUNT: &str =
@@ -111,11 +112,15 @@ enum Operation {
     Events(events::Search),
     /// List or search schedules, with their next ticks, last outcomes and errors.
     Schedules(schedules::Search),
-    /// Show a job and its failed attempts, or an event.
+    /// Show a job with its progress, result and failed attempts, or an event.
     Show {
         /// The job's id, id prefix or key. For an event, the full id.
         job: String,
     },
+    /// Wait until a job has finished, and print its result as JSON.
+    ///
+    /// Exits with 0 if the job has succeeded, 1 if it is dead or cancelled, 3 at the timeout, and 4 if there is no such job.
+    Wait(Wait),
     /// List messages in dead-letter queues that match no job.
     Quarantine,
     #[command(flatten)]
@@ -150,7 +155,7 @@ pub async fn main() -> ExitCode {
         Ok(false) => ExitCode::from(1),
         Err(error) => {
             eprintln!("tailcar: {}", table::plain(&Chain(error.as_ref()).to_string()));
-            ExitCode::from(2)
+            ExitCode::from(error.downcast_ref().map_or(2, GaveUp::exit_code))
         }
     }
 }
@@ -226,6 +231,7 @@ async fn operate(target: Target, operation: Operation, format: Format) -> Result
         Operation::Events(search) => search.print(&target, format).await?,
         Operation::Schedules(search) => search.print(&target, format).await?,
         Operation::Show { job } => jobs::show(&target, &job, format).await?,
+        Operation::Wait(wait) => return wait.run(&target).await,
         Operation::Quarantine => {
             format.print(&target.read("/v1/pipeline/quarantine").await?, table::quarantine)?;
         }

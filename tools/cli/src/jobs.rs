@@ -27,8 +27,8 @@ pub const LIMIT_MAX: u16 = 1_000;
 
 /// A value for `before` that includes every finished job.
 const END_OF_TIME: &str = "9999-12-31";
-const UNFINISHED: [JobState; 4] =
-    [JobState::Retrying, JobState::Running, JobState::Queued, JobState::Scheduled];
+const UNFINISHED: [JobState; 5] =
+    [JobState::Retrying, JobState::Running, JobState::Queued, JobState::Waiting, JobState::Scheduled];
 
 #[derive(Args, Clone, Default)]
 pub struct Search {
@@ -49,10 +49,14 @@ pub struct Search {
     /// Only jobs in this group.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
+    /// Only the parts of this job.
+    #[arg(long, value_name = "ID_OR_KEY", conflicts_with = "before", value_parser = NonEmptyStringValueParser::new())]
+    parent: Option<String>,
     /// Only jobs that finished before this time or date. A partial search prints the time to continue from.
     #[arg(long, value_name = "TIME", conflicts_with = "search")]
     before: Option<String>,
-    /// Search all finished jobs and list every match. With --contains, search every job and every payload.
+    /// Search all finished jobs and list every match. With --contains, search every job and every payload. With --parent,
+    /// every part.
     #[arg(long, conflicts_with_all = ["search", "limit"])]
     all: bool,
     /// The maximum number of jobs to list.
@@ -73,7 +77,7 @@ impl Search {
             }
             None => "No matching jobs.",
         };
-        let Self { destination, job_type, contains, .. } = self.clone();
+        let Self { destination, job_type, contains, parent, .. } = self.clone();
         let complete = self.search_every_job(target).await?;
         let skipped = if complete.is_some() { "" } else { "payloads over 2 kB, and " };
         let found = match complete {
@@ -86,6 +90,9 @@ impl Search {
             warn_of_unknown_names(target, destination, job_type).await;
         }
         format.print(&found, |found| table::jobs(found, if_none))?;
+        if parent.is_some() && found["partial"] == true && found["more"] != true {
+            eprintln!("Not all parts were examined: add --all for that.");
+        }
         if contains.is_some() {
             eprintln!("Not searched: {skipped}the errors of earlier attempts.");
         }
@@ -96,10 +103,10 @@ impl Search {
         target.read(&self.path()).await
     }
 
-    /// Answers `--contains` with `--all` from every job, whatever its state and its payload's size. Returns `None` for any other
-    /// search.
+    /// Answers `--contains` with `--all` from every job, whatever its state and its payload's size, and `--parent` from every
+    /// part. Returns `None` for any other search.
     async fn search_every_job(&self, target: &Target) -> Result<Option<Value>, Error> {
-        if !self.all || self.contains.is_none() || self.before.is_some() {
+        if !self.all || self.contains.is_none() && self.parent.is_none() || self.before.is_some() {
             return Ok(None);
         }
         let path = Self { limit: Some(LIMIT_MAX.into()), ..self.clone() }.path();
@@ -184,6 +191,7 @@ impl Search {
             ("destination", self.destination),
             ("job_type", self.job_type),
             ("group", self.group),
+            ("parent", self.parent),
             ("before", self.before),
             ("limit", limit),
         ];

@@ -2,7 +2,7 @@
 //!
 //! | purpose | modules |
 //! |---|---|
-//! | show a pipeline's state | `status`, `jobs`, `schedules`, and `open` for the console |
+//! | show a pipeline's state | `status`, `jobs`, `schedules`, `wait`, and `open` for the console |
 //! | change jobs and destinations | `action` |
 //! | write a pipeline's SAM template, and test the deployed stack | `init`, `smoke` |
 //! | migrate a database, or log in to that of a deployed stack | `database`, `database_url` |
@@ -39,6 +39,7 @@ mod status;
 mod subscribers;
 mod table;
 mod target;
+mod wait;
 #[cfg(unix)]
 mod worker;
 

@@ -10,6 +10,8 @@ mod long {
     mod target;
 }
 
+#[path = "command/parts.rs"]
+mod parts;
 #[path = "command/sharing.rs"]
 mod sharing;
 

@@ -127,10 +127,8 @@ impl Fields {
     }
 
     fn job_ids(&self) -> Result<Option<Vec<JobId>>, Problem> {
-        let job_ids: Result<Vec<_>, _> =
-            self.all("job_id").map(|id| JobId::try_from(id.to_owned())).collect();
-        Ok(Some(job_ids.map_err(|error| Problem::bad_request(error.to_string()))?)
-            .filter(|ids| !ids.is_empty()))
+        let job_ids: Vec<_> = self.all("job_id").map(job_id).collect::<Result<_, _>>()?;
+        Ok(Some(job_ids).filter(|ids| !ids.is_empty()))
     }
 
     /// Turns the form's fields into a request for `repair::operator`, which validates it.
@@ -151,13 +149,14 @@ impl Fields {
         };
         if action.is_about_destination() {
             request.destination = self.text("destination");
-        } else if self.get("cause").or(self.get("state")).is_some() {
+        } else if self.get("cause").or(self.get("state")).or(self.get("parent")).is_some() {
             request.limit = JOBS_MAX.try_into().ok();
             request.filter = Some(RequestFilter {
                 cause: self.text("cause"),
                 destination: self.text("destination"),
                 job_type: self.text("job_type"),
                 group: self.text("group"),
+                parent: self.get("parent").map(job_id).transpose()?,
                 // A redrive or a dismissal applies only to dead jobs, and its filter must not name a state. So the `state=dead`
                 // that the list's form sends is dropped.
                 state: self.text("state").filter(|state| !(action.is_about_dead_jobs() && state == "dead")),
@@ -168,6 +167,10 @@ impl Fields {
         }
         Ok(request)
     }
+}
+
+fn job_id(text: &str) -> Result<JobId, Problem> {
+    JobId::try_from(text.to_owned()).map_err(|error| Problem::bad_request(error.to_string()))
 }
 
 async fn act_page(

@@ -37,6 +37,12 @@ pub struct Cause {
     /// The types of the periodic jobs among these dead jobs.
     #[serde(skip)]
     pub periodic_types: Vec<String>,
+    /// The ids of the parents that these jobs hold.
+    #[serde(skip)]
+    pub held_parents: Vec<String>,
+    /// How many of these jobs are parts that can no longer be redriven, since their parents have been released.
+    #[serde(skip)]
+    pub past_parts: u64,
 }
 
 impl Cause {
@@ -74,9 +80,11 @@ pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
                                                            and (select starts_with(job_key, 'cron:')
                                                                   from tailcar_outbox.job
                                                                  where job_id = newest.job_id)) as periodic_types,
+               array_agg(distinct parent_id) filter (where parent.is_waiting and not parent.counts_dead) as held_parents,
+               count(*) filter (where not parent.is_waiting) as "past_parts!",
                sum(count(*)) over (partition by destination) >= $1::bigint as "is_capped!"
           from place
-         cross join lateral (select job_id, job_type, dead_reason, finished_at, last_error,
+         cross join lateral (select job_id, job_type, dead_reason, finished_at, last_error, parent_id,
                                     tailcar_outbox.tailcar_cause(destination, dead_reason, last_error) as cause
                                from tailcar_outbox.job_death
                               where dead_reason <> 'STALE'
@@ -84,6 +92,10 @@ pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
                                 and destination = place.destination
                               order by finished_at desc
                               limit (select $1::bigint)) as newest
+          left join lateral (select counts_dead, exists (select from tailcar_outbox.job_waiting where job_id = newest.parent_id) as is_waiting
+                               from tailcar_outbox.job_parent
+                              where job_id = newest.parent_id
+                              limit 1) as parent on true
          group by cause, destination, dead_reason
          order by count(*) desc, max(finished_at) desc
         "#,
@@ -95,7 +107,11 @@ pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
     let causes = rows.into_iter().map(|row| Cause {
         cause: row.cause,
         destination: row.destination,
-        advice: advice(&row.reason, row.error.as_deref()),
+        advice: match row.past_parts {
+            0 => advice(&row.reason, row.error.as_deref()),
+            all if all == row.jobs => OF_RELEASED_PARENT,
+            _ => SOME_OF_RELEASED_PARENTS,
+        },
         reason: row.reason,
         job_type: row.job_type,
         jobs: unsigned(row.jobs),
@@ -105,6 +121,8 @@ pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
         error: row.error,
         job_ids: row.job_ids,
         periodic_types: row.periodic_types.unwrap_or_default(),
+        held_parents: row.held_parents.unwrap_or_default(),
+        past_parts: unsigned(row.past_parts),
     });
     let mut causes: Vec<_> = causes.collect();
     let is_whole = |cause: &Cause| usize::try_from(cause.jobs) == Ok(cause.job_ids.len());
@@ -152,6 +170,12 @@ pub const IN_REMOVED_DESTINATION: &str = "The pipeline no longer has this destin
 pub const DONE_BY_COPY: &str =
     "A copy has succeeded, so the work is done. Dismiss the original: redriving it would do the work twice.";
 
+/// Replaces the [`advice`] for dead parts whose parent has counted them, and so no longer waits.
+pub const OF_RELEASED_PARENT: &str = "Its parent has counted it as dead and has been released, so it cannot be redriven. If its work \
+                                      is still needed, fix the cause and copy it. Then dismiss it.";
+const SOME_OF_RELEASED_PARENTS: &str = "Fix the cause, then redrive if its calls are safe to repeat. That skips the parts whose parents \
+                                        have been released: copy those if their work is still needed, and dismiss them.";
+
 /// The advice for jobs and events that died because no relay had their queue. Without the pause, the deploy would send the events
 /// that still wait ahead of the dead ones.
 pub const UNROUTABLE: &str = "No relay had a queue for this destination. Declare it, deploy and redrive. If it is a FIFO queue that \
@@ -163,7 +187,7 @@ pub fn advice(reason: &str, error: Option<&str>) -> &'static str {
     match reason {
         "ATTEMPTS_EXHAUSTED" if is_timeout(error) => {
             "Its last attempt ran out of time. If a call hangs, fix that. If the work really takes that long, raise the timeout, \
-             or split it into a chain of jobs, each of which enqueues the next. Then redrive if its calls are safe to repeat."
+             or split it into steps. Then redrive if its calls are safe to repeat."
         }
         "ATTEMPTS_EXHAUSTED" => {
             "Every attempt failed. Fix the cause, then redrive if its calls are safe to repeat."

@@ -49,6 +49,8 @@ pub struct Destination {
     pub trouble: Option<String>,
     /// How many jobs are not due yet.
     pub scheduled: u64,
+    /// How many jobs wait for their parts. They count neither as unfinished nor towards `oldest_seconds`.
+    pub waiting: u64,
     pub paused_until: Option<DateTime<Utc>>,
     /// Who paused the destination. Null if its own handler paused it.
     pub paused_by: Option<String>,
@@ -96,6 +98,7 @@ pub struct Rows {
     received_waits: BTreeMap<String, Duration>,
     new_events: Vec<NewEvents>,
     scheduled: BTreeMap<String, u64>,
+    waiting: BTreeMap<String, u64>,
     backlogs: BTreeMap<String, Backlog>,
 }
 
@@ -121,6 +124,7 @@ impl Rows {
             unfinished,
             new_events,
             scheduled,
+            waiting: gauges::waiting(&mut *tx).await?,
         })
     }
 
@@ -130,6 +134,7 @@ impl Rows {
             .chain(self.lanes.iter().map(|lane| &lane.destination))
             .chain(self.causes.iter().map(|cause| &cause.destination))
             .chain(self.scheduled.keys())
+            .chain(self.waiting.keys())
             .collect();
         names.into_iter().map(|name| self.destination(name)).collect()
     }
@@ -171,6 +176,7 @@ impl Rows {
                     .then(|| UNKNOWN_DESTINATION.to_owned()),
             },
             scheduled: self.scheduled.get(name).copied().unwrap_or(0),
+            waiting: self.waiting.get(name).copied().unwrap_or(0),
             paused_until: lane.and_then(|lane| lane.paused_until),
             paused_by: lane.and_then(|lane| lane.paused_by.clone()),
             recently_succeeded: recent().map(|minute| minute.succeeded(name)).sum(),
@@ -202,6 +208,7 @@ fn capped(each: &Destination) -> Vec<&'static str> {
         ("parked", each.unfinished),
         ("dead", each.dead),
         ("scheduled", each.scheduled),
+        ("waiting", each.waiting),
     ];
     examined.into_iter().filter(|(_, count)| is_capped(*count)).map(|(name, _)| name).collect()
 }

@@ -5,10 +5,11 @@ use axum::http::request::Parts;
 use chrono::{DateTime, NaiveDate, NaiveTime, SecondsFormat, Utc};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
+use sqlx::PgPool;
 use url::form_urlencoded::Serializer;
 use utoipa::IntoParams;
 
-use super::Problem;
+use super::{Problem, parents};
 use crate::job::JobState;
 
 const LIMIT_DEFAULT: u16 = 50;
@@ -18,7 +19,7 @@ pub const LIMIT_MAX: u16 = 1_000;
 #[serde(default, deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct Filter {
-    /// Lists only jobs in this state: dead, retrying, running, queued, scheduled, succeeded or cancelled. Without this
+    /// Lists only jobs in this state: dead, retrying, running, queued, waiting, scheduled, succeeded or cancelled. Without this
     /// parameter, jobs of all states are listed, in that order.
     #[serde(deserialize_with = "state")]
     #[param(value_type = Option<String>)]
@@ -30,6 +31,9 @@ pub struct Filter {
     /// The whole name of a group.
     #[serde(deserialize_with = "unless_blank")]
     pub group: Option<String>,
+    /// Lists only the parts of this job. It is the job's key, or its id, of which eight characters suffice.
+    #[serde(deserialize_with = "unless_blank")]
+    pub parent: Option<String>,
     /// The beginning of a key, or at least eight characters of the beginning of an id.
     #[serde(deserialize_with = "unless_blank")]
     pub search: Option<String>,
@@ -43,7 +47,7 @@ pub struct Filter {
     #[serde(deserialize_with = "time")]
     pub before: Option<DateTime<Utc>>,
     /// Makes `contains` examine every job, with its whole payload, in the order of the ids. Begin with `0`, and then pass the
-    /// `searched_up_to` of each response until one has none.
+    /// `searched_up_to` of each response until one has none. With `parent`, it goes through all parts of that job.
     #[serde(deserialize_with = "unless_blank")]
     pub after: Option<String>,
     /// The most jobs to list, from 1 to 1,000. The default is 50.
@@ -53,6 +57,12 @@ pub struct Filter {
 impl Filter {
     pub fn of(destination: &str, state: Option<JobState>) -> Self {
         Self { state, destination: Some(destination.to_owned()), ..Self::default() }
+    }
+
+    /// Returns the same filter with the whole id of its `parent`, which is the form that reading a list needs.
+    pub async fn resolved(&self, db: &PgPool) -> Result<Self, Problem> {
+        let Some(name) = &self.parent else { return Ok(self.clone()) };
+        Ok(Self { parent: Some(parents::resolve(db, name).await?), ..self.clone() })
     }
 
     /// Returns the text to search for, whether it was given as `contains` or as `search`.
@@ -76,6 +86,7 @@ impl Filter {
             .extend_pairs(self.destination.iter().map(|name| ("destination", name)))
             .extend_pairs(self.job_type.iter().map(|name| ("job_type", name)))
             .extend_pairs(self.group.iter().map(|name| ("group", name)))
+            .extend_pairs(self.parent.iter().map(|name| ("parent", name)))
             .extend_pairs(self.search.iter().map(|text| ("search", text)))
             .extend_pairs(self.contains.iter().map(|text| ("contains", text)))
             .extend_pairs(
@@ -105,13 +116,16 @@ impl<S: Sync> FromRequestParts<S> for Filter {
                  instead",
             ));
         }
+        if filter.before.is_some() && filter.parent.is_some() {
+            return Err(Problem::bad_request("before cannot be combined with parent"));
+        }
         if let Some(after) = &filter.after
-            && (filter.contains.is_none()
+            && (filter.contains.is_none() && filter.parent.is_none()
                 || filter.before.is_some()
                 || !after.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')))
         {
             return Err(Problem::bad_request(
-                "after must be 0 or a job id, requires contains, and cannot be combined with before",
+                "after must be 0 or a job id, requires contains or parent, and cannot be combined with before",
             ));
         }
         let texts = [
@@ -119,10 +133,11 @@ impl<S: Sync> FromRequestParts<S> for Filter {
             filter.destination.as_deref(),
             filter.job_type.as_deref(),
             filter.group.as_deref(),
+            filter.parent.as_deref(),
         ];
         if texts.into_iter().flatten().any(|text| text.contains('\0')) {
             return Err(Problem::bad_request(
-                "search, contains, destination, job_type and group cannot contain a NUL character",
+                "search, contains, destination, job_type, group and parent cannot contain a NUL character",
             ));
         }
         Ok(filter)

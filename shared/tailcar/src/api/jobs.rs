@@ -32,6 +32,8 @@ pub struct ListedJob {
     pub job_type: String,
     pub key: Option<String>,
     pub group: Option<String>,
+    /// The id of the job that this one is a part of.
+    pub parent_id: Option<String>,
     pub destination: String,
     #[serde(serialize_with = "as_word")]
     #[schema(value_type = String)]
@@ -91,12 +93,14 @@ pub struct JobList {
 }
 
 impl JobList {
+    /// Reads the list for a filter that is [resolved](Filter::resolved).
     pub async fn read(db: &PgPool, filter: &Filter, counts: &Counts) -> Result<Self, Error> {
         if let Some(after) = &filter.after {
             return Self::after(db, after, filter).await;
         }
         let plan = Scan::plan(filter, counts);
-        let mut unread = plan.len();
+        let (mut unread, of_all_parts) =
+            (plan.len(), plan.iter().rev().position(|scan| scan.index == Index::Parts));
         let scans: Vec<_> = plan.into_iter().map(|scan| Self::scan(db, scan, filter)).collect();
         // A search matches few jobs and usually needs all its scans, so two of them run at once. Any other list is usually full
         // after the first scan, so a second one would be wasted.
@@ -109,6 +113,11 @@ impl JobList {
             list.searched_back_to = list.searched_back_to.max(found.searched_back_to);
             // A job that changes its state between two scans is found by both, and must be listed only once.
             list.jobs.extend(found.jobs.into_iter().filter(|job| seen.insert(job.job_id.clone())));
+            // All parts of the parent have been examined, so the remaining scans could add nothing.
+            if of_all_parts == Some(unread) && !found.partial {
+                list.partial = false;
+                break;
+            }
             // The scans normally stop once the list is full. But if they have reached the finished jobs and only one scan is
             // left, that one runs too: `cut` can tell the client where the next page starts only if every scan has run.
             let is_nearly_done = unread == 1 && list.jobs.last().is_some_and(|job| job.indexed_at.is_some());
@@ -149,7 +158,11 @@ impl JobList {
             -- pipeline::search_range
             select job_id as "job_id!"
               from (select job_id, count(*) over so_far as jobs, sum(octet_length(payload::text)) over so_far as bytes
-                      from (select job_id, payload from tailcar_outbox.job where job_id > $1 order by job_id limit (select $2::bigint)) as job
+                      from ((select job_id, payload from tailcar_outbox.job
+                              where $4::text is null and job_id > $1 order by job_id limit (select $2::bigint))
+                            union all
+                            (select job_id, case when $5 then payload end from tailcar_outbox.job
+                              where parent_id = $4 and job_id > $1 order by job_id limit (select $2::bigint))) as job
                     window so_far as (rows unbounded preceding)) as read
              where jobs = $2 or bytes >= $3
              limit 1
@@ -157,6 +170,8 @@ impl JobList {
             after,
             i64::from(SEARCHED_MAX),
             SEARCHED_BYTES_MAX,
+            filter.parent,
+            filter.contains.is_some(),
         );
         let last = last.fetch_optional(db).fault_point("pipeline::search_range").await?;
         let mut list = Self::scan(db, Scan::of_range(after, last.clone(), filter), filter).await?;
@@ -189,6 +204,7 @@ impl JobList {
             &contains.map(spellings).unwrap_or_default(),
             filter.group,
             filter.before,
+            filter.parent,
         )
         .fetch_all(db)
         .fault_point("pipeline::jobs")
@@ -205,6 +221,7 @@ impl JobList {
                 job_type: row.job_type,
                 key: row.key,
                 group: row.group,
+                parent_id: row.parent_id,
                 destination: row.destination,
                 state: JobState::parse(&row.state)?,
                 attempts: row.attempts,
@@ -222,12 +239,14 @@ impl JobList {
         });
         let mut jobs: Vec<_> = jobs.collect();
         match index {
-            Index::Dead | Index::Retirable | Index::Settled => jobs.sort_by_key(|job| Reverse(job.at)),
-            Index::Due => {
+            Index::Dead | Index::DeadParts | Index::Retirable | Index::Settled => {
+                jobs.sort_by_key(|job| Reverse(job.at))
+            }
+            Index::Due | Index::Parts => {
                 jobs.sort_by_key(|job| (BY_URGENCY.iter().position(|state| *state == job.state), job.at));
             }
-            Index::Scheduled | Index::Ids => jobs.sort_by_key(|job| job.at),
-            Index::Parked | Index::Key | Index::Id | Index::Range => {}
+            Index::Scheduled | Index::Waiting | Index::Ids => jobs.sort_by_key(|job| job.at),
+            Index::Parked | Index::Key | Index::Id | Index::Range | Index::RangeOfParts => {}
         }
         let partial_backlog = partial && index.has_unfinished_jobs();
         Ok(Self { jobs, more: false, partial, partial_backlog, searched_back_to, searched_up_to: None })

@@ -2,12 +2,13 @@
 --
 -- $1 the index to read, once for each destination in $2; $3 $4 the range of keys or ids, or $5 the ids;
 -- $6 $7 $10 $12 the state, destination, type and group to keep, and $11 any spellings of a text that a job must have;
--- $8 the most rows to read, and $9 to return; $13 the time before which finished jobs are read.
+-- $8 the most rows to read, and $9 to return; $13 the time before which finished jobs are read; $14 the parent whose
+-- parts to keep.
 --
 -- The last row that may be read is returned even if it does not match, to show that the scan was cut short.
 -- With $13, the rows of the same time as that one are read too, so that a search advances however many there are.
 -- `(select $8)` hides that limit from the planner, which would sort a table rather than read so much of an index.
-select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, group_name as "group",
+select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, group_name as "group", parent_id,
        job.destination as "destination!", state as "state!",
        attempt_count as "attempts!", max_attempts as "max_attempts!",
        coalesce(finished_at, case state when 'retrying' then next_attempt_at end, enqueued_at) as "at!",
@@ -55,6 +56,17 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
                                order by 6 desc fetch first (select $8::bigint) rows with ties)) as retirable
                       order by since desc fetch first (select $8::bigint) rows with ties)
                     union all
+                    (select job_id, destination, job_type, 'waiting', null, null
+                       from tailcar_outbox.job_waiting
+                      where $1 = 'waiting' and destination = place
+                      order by waiting_since limit (select $8::bigint))
+                    union all
+                    (select job_id, destination, job_type, tailcar_outbox.tailcar_state('DEAD', null, dead_reason, dismissed_at),
+                            concat_ws(e'\n', nullif(dead_reason, 'CANCELLED'), last_error), null
+                       from tailcar_outbox.job_death
+                      where $1 = 'dead_parts' and parent_id = $14::text
+                      order by finished_at desc limit (select $8::bigint))
+                    union all
                     select named.*
                       from ((select job_id from tailcar_outbox.tailcar_turn as turn
                               where $1 = 'parked' and (destination, state, group_name) = (list.place, 'waiting', $12::text)
@@ -64,6 +76,10 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
                               order by job_key limit (select $8::bigint))
                             union all
                             (select job_id from tailcar_outbox.job where $1 in ('id', 'range') and job_id between $3 and $4
+                              order by job_id limit (select $8::bigint))
+                            union all
+                            (select job_id from tailcar_outbox.job
+                              where $1 in ('parts', 'range_of_parts') and parent_id = $14 and job_id between $3 and $4
                               order by job_id limit (select $8::bigint))
                             union all
                             select distinct unnest($5::text[]) collate "C" where $1 = 'ids') as asked
@@ -81,8 +97,8 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
       -- Only a search needs the request of each job. A larger payload is compressed or in another table, and reading thousands
       -- would take seconds. A range is cut to fit. A received message that fits into no payload is in the quarantine, where an
       -- erasure has to find it too.
-      left join lateral (select job_key, group_name,
-                                case when $1 = 'range'
+      left join lateral (select job_key, group_name, parent_id,
+                                case when $1 in ('range', 'range_of_parts') and $11::text[] <> '{}'
                                      then concat(payload, (select concat(body, attributes)
                                                              from tailcar_outbox.quarantined_message
                                                             where message_id = id and state <> 'succeeded'))
@@ -91,9 +107,10 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
                                      then payload::text
                                 end as payload_text
                            from tailcar_outbox.job
-                          where job_id = id and is_kept and ($11::text[] <> '{}' or $12 is not null)
+                          where job_id = id and is_kept and ($11::text[] <> '{}' or $12 is not null or $14 is not null)
                          offset 0) as request on true
      cross join lateral (select is_kept and group_name is not distinct from coalesce($12, group_name)
+                                and parent_id is not distinct from coalesce($14, parent_id)
                                 and ($11::text[] = '{}'
                                      or lower(concat_ws(e'\n', job_key collate "default", group_name, error, payload_text))
                                         like any (array(select '%' || regexp_replace(lower(spelling), '[\\%_]', '\\\&', 'g') || '%'

@@ -23,6 +23,7 @@ use super::reason::Explanation;
 use super::schedules::{ScheduleFilter, ScheduleList};
 use super::state::Counts;
 use super::workers::Workers;
+use crate::fault::FaultPoint;
 use crate::job::JobId;
 use crate::repair::operator::inspect;
 
@@ -31,6 +32,7 @@ pub fn routes() -> OpenApiRouter<PgPool> {
         .routes(routes!(pipeline_json))
         .routes(routes!(jobs_json))
         .routes(routes!(job_json))
+        .routes(routes!(status_json))
         .routes(routes!(events_json))
         .routes(routes!(event_json))
         .routes(routes!(schedules_json))
@@ -60,6 +62,25 @@ async fn job_json(
     Ok(([(header::CONTENT_TYPE, "application/json")], format!(r#"{fields}, "reason" : {reason}}}"#)))
 }
 
+/// A job's state, progress, result and error. It is cheap enough to poll
+#[utoipa::path(get, path = "/v1/pipeline/jobs/{job_id}/status", params(("job_id" = String, Path)),
+               responses((status = 200, body = Value), (status = 404)))]
+async fn status_json(
+    State(db): State<PgPool>,
+    Path(job_id): Path<String>,
+) -> Result<impl IntoResponse, Problem> {
+    let id = JobId::try_from(job_id).map_err(|error| Problem::bad_request(error.to_string()))?;
+    let status = sqlx::query_scalar!(
+        r#"
+        -- pipeline::job_status
+        select to_json(status)::text as "status!" from tailcar_outbox.tailcar_job_status($1) as status where state is not null
+        "#,
+        id.as_str(),
+    );
+    let status = status.fetch_optional(&db).fault_point("pipeline::job_status").await?;
+    Ok(([(header::CONTENT_TYPE, "application/json")], status.ok_or_else(|| unknown_job(id.as_str()))?))
+}
+
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct AuditFilter {
@@ -76,13 +97,13 @@ async fn actions_json(
     Ok(Json(audit::actions(&db, filter.previews.unwrap_or(true)).await?))
 }
 
-/// Jobs by state, destination, type, key, id or text
+/// Jobs by state, destination, type, parent, key, id or text
 #[utoipa::path(get, path = "/v1/pipeline/jobs", params(Filter), responses((status = 200, body = JobList), (status = 400)))]
 async fn jobs_json(State(db): State<PgPool>, filter: Filter) -> Result<Json<JobList>, Problem> {
     // `JobList::read` uses the counts only to learn which destinations exist, and a `search` by key or id does not need to know
     // that. Skipping them matters, because the command `tailcar` sends one search for each job on its command line.
     let counts = if filter.search.is_some() { Counts::default() } else { Counts::read(&db).await? };
-    Ok(Json(JobList::read(&db, &filter, &counts).await?))
+    Ok(Json(JobList::read(&db, &filter.resolved(&db).await?, &counts).await?))
 }
 
 /// Integration events by queue or text, newest first

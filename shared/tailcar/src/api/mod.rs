@@ -38,6 +38,7 @@ mod json;
 mod lock;
 mod page;
 mod pages;
+mod parents;
 pub(crate) mod pipeline;
 mod problem;
 mod quarantine;

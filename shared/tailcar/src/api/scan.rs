@@ -27,6 +27,11 @@ pub enum Index {
     /// where a scan of `Due` would stop too early.
     Parked,
     Scheduled,
+    Waiting,
+    /// The parts of the filter's parent, in a range of ids and in any state.
+    Parts,
+    /// The parts of the filter's parent that are dead or cancelled, newest first.
+    DeadParts,
     /// The finished jobs that the janitor will remove, among which the succeeded ones are found.
     Retirable,
     /// Jobs that were cancelled, dead jobs that an operator has dismissed, and stale jobs, which newer work has replaced.
@@ -34,8 +39,9 @@ pub enum Index {
     Key,
     Id,
     Ids,
-    /// All jobs in a range of ids. Only this scan searches large payloads.
+    /// All jobs in a range of ids. Only this scan and the next search large payloads.
     Range,
+    RangeOfParts,
 }
 
 impl Index {
@@ -43,6 +49,7 @@ impl Index {
         match state {
             JobState::Dead => Self::Dead,
             JobState::Retrying | JobState::Running | JobState::Queued => Self::Due,
+            JobState::Waiting => Self::Waiting,
             JobState::Scheduled => Self::Scheduled,
             JobState::Succeeded => Self::Retirable,
             JobState::Cancelled => Self::Settled,
@@ -52,7 +59,7 @@ impl Index {
     /// Whether this index holds jobs that wait or run. A scan reads them oldest first. If it stops at its limit, the client
     /// cannot ask for the rest, because the parameter `before` pages only through finished jobs.
     pub fn has_unfinished_jobs(self) -> bool {
-        matches!(self, Self::Due | Self::Parked | Self::Scheduled)
+        matches!(self, Self::Due | Self::Parked | Self::Scheduled | Self::Waiting)
     }
 
     pub fn as_str(self) -> &'static str {
@@ -61,12 +68,16 @@ impl Index {
             Self::Due => "due",
             Self::Parked => "parked",
             Self::Scheduled => "scheduled",
+            Self::Waiting => "waiting",
+            Self::Parts => "parts",
+            Self::DeadParts => "dead_parts",
             Self::Retirable => "retirable",
             Self::Settled => "settled",
             Self::Key => "key",
             Self::Id => "id",
             Self::Ids => "ids",
             Self::Range => "range",
+            Self::RangeOfParts => "range_of_parts",
         }
     }
 }
@@ -103,6 +114,10 @@ impl<'a> Scan<'a> {
         if filter.search.is_some() {
             return scans;
         }
+        if filter.parent.is_some() {
+            scans.extend(Self::of_parts(filter, counts));
+            return scans;
+        }
         let is_wanted = |state: JobState| {
             filter.state.is_none_or(|only| only == state) && (filter.before.is_none() || is_finished(state))
         };
@@ -125,18 +140,38 @@ impl<'a> Scan<'a> {
         scans
     }
 
+    /// Returns the scans for a parent's parts. [`Index::Parts`] finds all of a small parent's, and those in a common state of a
+    /// large one. Those that need attention may be few among many, so the indexes of their states are read too.
+    fn of_parts(filter: &'a Filter, counts: &'a Counts) -> Vec<Self> {
+        let contains = filter.contains.as_deref().map(str::trim);
+        let wanted = |states: &'static [JobState]| {
+            states.iter().copied().filter(|state| filter.state.is_none_or(|only| only == *state))
+        };
+        let ended = |states| {
+            wanted(states).map(move |state| Self { contains, ..Self::new(Index::DeadParts, Some(state)) })
+        };
+        let unfinished = wanted(&BY_URGENCY).filter(|state| !is_finished(*state));
+        let all = Self { range: beginning_with(""), contains, ..Self::new(Index::Parts, filter.state) };
+        (ended(&[JobState::Dead]))
+            .chain(ended(&[JobState::Cancelled]).filter(|_| filter.state.is_some()))
+            .chain([all])
+            .chain(unfinished.map(|state| Self::of_state(state, filter, counts)))
+            .collect()
+    }
+
     pub fn of_ids(ids: &'a [&'a str]) -> Self {
         Self { ids, ..Self::new(Index::Ids, None) }
     }
 
-    /// Returns the scan of the jobs whose ids follow `after`, up to `last` or to the end.
+    /// Returns the scan of the jobs, or the filter's parts, whose ids follow `after`, up to `last` or to the end.
     pub fn of_range(after: &str, last: Option<String>, filter: &'a Filter) -> Self {
+        let index = if filter.parent.is_some() { Index::RangeOfParts } else { Index::Range };
         Self {
             // A space sorts before every character of an id.
             range: (format!("{after} "), last.unwrap_or_else(|| char::MAX.into())),
             contains: filter.contains.as_deref().map(str::trim),
             rows_max: u32::MAX,
-            ..Self::new(Index::Range, filter.state)
+            ..Self::new(index, filter.state)
         }
     }
 

@@ -10,11 +10,12 @@ use crate::job::values::unsigned;
 use crate::monitor::gauges::{self, COUNT_MAX, Dead};
 
 /// All states, with those that most need attention first.
-pub const BY_URGENCY: [JobState; 7] = [
+pub const BY_URGENCY: [JobState; 8] = [
     JobState::Dead,
     JobState::Retrying,
     JobState::Running,
     JobState::Queued,
+    JobState::Waiting,
     JobState::Scheduled,
     JobState::Succeeded,
     JobState::Cancelled,
@@ -36,6 +37,7 @@ impl Counts {
     pub async fn read(db: &PgPool) -> Result<Self, Error> {
         let mut tx = gauges::begin(db).await?;
         let (due, scheduled) = (gauges::unfinished(&mut *tx).await?, gauges::scheduled(&mut *tx).await?);
+        let waiting = gauges::waiting(&mut *tx).await?;
         gauges::end(tx).await?;
         let due = due.into_iter().map(|jobs| {
             let state = match jobs.status.as_str() {
@@ -49,6 +51,7 @@ impl Counts {
         let dead = gauges::dead(db).await?.into_iter().filter(Dead::needs_somebody);
         counts.extend(dead.map(|jobs| (jobs.destination, JobState::Dead, jobs.count)));
         counts.extend(scheduled.into_iter().map(|(name, count)| (name, JobState::Scheduled, count)));
+        counts.extend(waiting.into_iter().map(|(name, count)| (name, JobState::Waiting, count)));
         Ok(Self(counts))
     }
 

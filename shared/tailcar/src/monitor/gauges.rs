@@ -51,7 +51,7 @@ pub struct Unfinished {
     pub count: u64,
     /// How many of these jobs are held back by a limit on concurrency, order or rate.
     pub parked: u64,
-    /// How long ago the oldest of these jobs was enqueued, or was revived from DEAD by an operator. Time for which a limit on
+    /// How long ago the oldest of these jobs was enqueued, committed a step, or was revived from DEAD. Time for which a limit on
     /// concurrency, order or rate has held it back does not count.
     pub oldest: Duration,
 }
@@ -115,6 +115,33 @@ pub(crate) async fn scheduled(db: impl PgExecutor<'_>) -> Result<BTreeMap<String
         *counts.entry(jobs.destination).or_default() += jobs.count;
     }
     Ok(counts)
+}
+
+/// How many jobs of each destination wait for their parts. They are not in the outbox, and have no age.
+pub(crate) async fn waiting(db: impl PgExecutor<'_>) -> Result<BTreeMap<String, u64>, Error> {
+    let rows = sqlx::query!(
+        r#"
+        -- gauges::waiting
+        with recursive place (destination) as (
+            (select destination from tailcar_outbox.job_waiting order by 1 limit 1)
+            union all
+            select (select destination from tailcar_outbox.job_waiting where destination > place.destination order by 1 limit 1)
+              from place
+             where place.destination is not null
+        )
+        select destination as "destination!", count(*) as "count!"
+          from place
+         cross join lateral (select
+                               from tailcar_outbox.job_waiting
+                              where destination = place.destination
+                              order by waiting_since
+                              limit (select $1::bigint)) as oldest
+         group by destination
+        "#,
+        COUNT_MAX,
+    );
+    let rows = rows.fetch_all(db).fault_point("gauges::waiting").await?;
+    Ok(rows.into_iter().map(|row| (row.destination, unsigned(row.count))).collect())
 }
 
 async fn first_unfinished(db: impl PgExecutor<'_>, are_due: bool) -> Result<Vec<Unfinished>, Error> {

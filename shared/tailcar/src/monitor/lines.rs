@@ -25,6 +25,8 @@ pub struct Gauges {
     pub unfinished: Vec<Unfinished>,
     /// How long the oldest received message has waited, in each destination in which a limit holds one back.
     pub received_waits: BTreeMap<String, Duration>,
+    /// How many jobs of each destination wait for their parts.
+    pub waiting: BTreeMap<String, u64>,
     pub dead: Vec<Dead>,
     /// The estimated number of SUCCEEDED jobs.
     pub succeeded: u64,
@@ -56,12 +58,14 @@ impl Gauges {
             (gauges::unfinished(&mut *tx).await?, gauges::new_events(&mut *tx).await?);
         let unrunnable = failing::unrunnable(&mut *tx, &unfinished).await?;
         let received_waits = received::waits(&mut *tx, &unfinished).await?;
+        let waiting = gauges::waiting(&mut *tx).await?;
         gauges::end(tx).await?;
         Ok(Self {
             destinations,
             failing: attempts.chain(starts).chain(unrunnable).collect(),
             unfinished,
             received_waits,
+            waiting,
             dead: gauges::dead(db).await?,
             succeeded: gauges::estimated_succeeded(db).await?,
             new_events,
@@ -122,6 +126,7 @@ impl Gauges {
         match state {
             JobStatus::Dead => self.dead.iter().map(|dead| dead.count).sum(),
             JobStatus::Succeeded => self.succeeded,
+            JobStatus::Waiting => self.waiting.values().sum(),
             open => self.unfinished_where(|job| job.status == open.as_str()),
         }
     }

@@ -32,8 +32,8 @@ select place.destination as "destination!", job_type as "job_type!", status as "
          where turn_group is null
          limit (select $1::bigint))
        union all
-       -- Jobs of groups that have had their turn.
-       select job.job_type, job.status, coalesce(turn.admitted_at, job.enqueued_at), false
+       -- Jobs of groups that have had their turn. A step keeps the turn, and renews enqueued_at.
+       select job.job_type, job.status, greatest(turn.admitted_at, job.enqueued_at), false
          from unnest(array['admitted', 'retrying', 'pausing']) as wanted
         cross join lateral (select job_id, admitted_at
                               from tailcar_outbox.tailcar_turn

@@ -95,8 +95,7 @@ impl Order {
         if self.consent.confirmation.dry_run {
             format.print(&preview, |_| shown.clone())?;
             self.warn_of_limit(&preview);
-            return Ok(preview.with(Outcome::AlreadyFinished).is_empty()
-                && preview.with(Outcome::OverLimit).is_empty());
+            return Ok(refuses_nothing(&preview) && preview.with(Outcome::OverLimit).is_empty());
         }
         if !self.consent.confirmation.is_given(&shown)? {
             return Ok(false);
@@ -160,8 +159,7 @@ impl Order {
         if !refused.is_empty() {
             eprintln!("{refused}");
         }
-        let is_whole =
-            report.done().len() == preview.done().len() && preview.with(Outcome::AlreadyFinished).is_empty();
+        let is_whole = report.done().len() == preview.done().len() && refuses_nothing(preview);
         Ok((report, is_whole))
     }
 
@@ -190,6 +188,13 @@ impl Order {
             }
         }
     }
+}
+
+/// Whether each job that `preview` leaves alone is already as the user wants it.
+fn refuses_nothing(preview: &Report) -> bool {
+    let refusals =
+        [Outcome::AlreadyFinished, Outcome::ParentReleased, Outcome::ParentCancelled, Outcome::WaitsForParts];
+    refusals.into_iter().all(|outcome| preview.with(outcome).is_empty())
 }
 
 /// Sends `request`, and prints the notes of its report. They go to standard error, so that a person sees them

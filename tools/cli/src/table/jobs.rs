@@ -123,6 +123,10 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
     let job = json!({
         "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
         "group": row["group_name"].as_str().filter(|name| !name.is_empty()), "state": state,
+        "part_of": seen["parent"].is_object().then(|| linked(&seen["parent"], "state")),
+        "progress": progress(seen["progress"]["done"].as_u64(), seen["progress"]["total"].as_u64()),
+        "parts": part_counts(&seen["parts"]), "released_at": seen["parts"]["released_at"],
+        "steps": seen["step"]["number"], "last_step_at": seen["step"]["stepped_at"],
         "waits_for": turn.as_ref().map(Turn::waits_for), "held_by": seen["turn"]["holder"], "next_turn_at": seen["turn"]["until"],
         "waiting_ahead": seen["turn"]["ahead"].as_i64().map(|jobs| format!("{jobs}{}", if jobs >= COUNT_MAX { "+" } else { "" })),
         "destination_resumes_at": pause.filter(|_| row["finished_at"].is_null()),
@@ -130,7 +134,8 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         "due_at": row["finished_at"].is_null().then_some(&row["next_attempt_at"]), "started_at": seen["started_at"],
         "finished_at": row["finished_at"], "ran_ms": row["ran_ms"], "copied_to": all_linked(&seen["copies"]),
         "failure_job": all_linked(&seen["failure_jobs"]), "failure_job_of": death,
-        "payload": row["payload"].as_str().map(shortened),
+        "payload": row["payload"].as_str().map(shortened), "checkpoint": seen["step"]["checkpoint"].as_str().map(shortened),
+        "result": row["result"].as_str().map(shortened),
     });
     let fields: Vec<_> = job.as_object().into_iter().flatten().map(|(field, _)| field.as_str()).collect();
     let failures = failures(items(&seen["failures"]), &row["last_error"]);
@@ -141,6 +146,25 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         .flatten()
         .collect::<Vec<_>>()
         .join("\n\n")
+}
+
+/// Formats a job's progress, as in `3200 of 5000 (64%)`.
+pub fn progress(done: Option<u64>, total: Option<u64>) -> Option<String> {
+    let done = done?;
+    Some(match total {
+        Some(0) => return None,
+        Some(total) => format!("{done} of {total} ({}%)", 100 * u128::from(done) / u128::from(total)),
+        None => format!("{done} done"),
+    })
+}
+
+/// Formats the counts of a parent's parts, as in `5000: 1799 unfinished, 3200 succeeded, 1 dead`.
+fn part_counts(parts: &Value) -> Option<String> {
+    let total = parts["total"].as_u64()?;
+    let states =
+        ["unfinished", "succeeded", "dead", "cancelled"].into_iter().filter(|state| parts[state] != 0);
+    let counts: Vec<_> = states.map(|state| format!("{} {state}", parts[state])).collect();
+    Some(if total == 0 { "none".to_owned() } else { format!("{total}: {}", counts.join(", ")) })
 }
 
 /// Lists the failed attempts. Those in a row with the same error share it, and only the newest error has all its lines. The job's

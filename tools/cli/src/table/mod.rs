@@ -14,7 +14,7 @@ mod status;
 
 pub use actions::{left_alone, outcomes, preview, with_jobs};
 pub use events::{event, events};
-pub use jobs::{causes, job, jobs};
+pub use jobs::{causes, job, jobs, progress};
 pub use layout::{ID_SHOWN, cell, plain};
 pub use logs::{actions, quarantine};
 pub use schedules::schedules;

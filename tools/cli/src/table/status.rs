@@ -17,6 +17,9 @@ pub fn status(now: &Value) -> String {
     if items(&now["destinations"]).iter().any(|each| each["lease_ended"].as_u64() > Some(0)) {
         columns.insert(4, "lease_ended");
     }
+    if items(&now["destinations"]).iter().any(|each| each["waiting"].as_u64() > Some(0)) {
+        columns.insert(2, "waiting");
+    }
     let mut parts: Vec<_> = items(&now["problems"]).iter().map(problem).collect();
     if parts.is_empty() {
         let has_retries = items(&now["destinations"]).iter().any(|each| each["retrying"].as_u64() > Some(0));
@@ -62,7 +65,7 @@ pub fn problem(problem: &Value) -> String {
 /// Appends `+` to each count that has reached the API's limit, and so means "this many or more".
 fn with_caps(destination: &Value) -> Value {
     let mut marked = destination.clone();
-    for count in ["scheduled", "unfinished", "running", "retrying", "parked", "dead"] {
+    for count in ["scheduled", "waiting", "unfinished", "running", "retrying", "parked", "dead"] {
         let examined = if matches!(count, "running" | "retrying" | "parked") { "unfinished" } else { count };
         if destination[examined].as_i64() >= Some(COUNT_MAX) {
             marked[count] = format!("{}+", destination[count]).into();

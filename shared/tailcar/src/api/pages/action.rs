@@ -8,8 +8,8 @@ use serde::Deserialize;
 use serde_json::json;
 use sqlx::PgPool;
 
-use super::parts::{absolute, confirmation, job_table, live};
 use super::pause;
+use super::pieces::{absolute, confirmation, job_table, live};
 use crate::api::audit::{self, Recorded};
 use crate::api::format::{caller, label, outcome, plural};
 use crate::api::jobs::JobList;
@@ -60,7 +60,9 @@ async fn of_destination(db: &PgPool, name: &str, report: &Report) -> Result<Mark
 
 fn effect(action: Action) -> &'static str {
     match action {
-        Action::Redrive => "A redriven job runs again, with its attempts reset.",
+        Action::Redrive => {
+            "A redriven job runs again, with its attempts reset. If it has a checkpoint, it resumes there."
+        }
         Action::Dismiss => "A dismissed job stays dead and fires no alarm.",
         Action::Cancel => "A cancelled job will not start. If it is already running, it will not commit.",
         Action::RunNow => {

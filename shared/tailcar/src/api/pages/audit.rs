@@ -4,7 +4,7 @@ use axum::extract::State;
 use maud::{Markup, html};
 use sqlx::PgPool;
 
-use super::parts::{absolute, live};
+use super::pieces::{absolute, live};
 use crate::api::audit::{self, Action};
 use crate::api::format::{caller, distance, label, outcome};
 use crate::api::page::address;

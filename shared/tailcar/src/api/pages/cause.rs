@@ -4,7 +4,7 @@ use axum::extract::{Path, State};
 use maud::{Markup, html};
 use sqlx::PgPool;
 
-use super::parts::{absolute, action_buttons, actions_for, job_table, relative};
+use super::pieces::{absolute, action_buttons, actions_for, job_table, relative};
 use crate::api::format::{at_least, plural};
 use crate::api::jobs::JobList;
 use crate::api::{Problem, causes, page, pipeline};
@@ -20,10 +20,11 @@ pub async fn show(State(db): State<PgPool>, Path(id): Path<String>) -> Result<Ma
     let ids: Vec<_> = cause.job_ids.iter().map(String::as_str).collect();
     let newest = JobList::of_ids(&db, &ids).await?.jobs;
     let now = pipeline::now(&db).await?;
+    let actions = if cause.past_parts == cause.jobs { &["dismiss"] } else { actions_for(JobState::Dead) };
     let body = html! {
         div.row.spread {
             h1 { (plural(at_least(cause.jobs, cause.is_capped), "dead job")) " in " (cause.destination) }
-            (action_buttons(actions_for(JobState::Dead), &[("cause", &cause.cause)]))
+            (action_buttons(actions, &[("cause", &cause.cause)]))
         }
         (banner(&cause.reason, cause.error.as_deref(), cause.advice))
         div.card {

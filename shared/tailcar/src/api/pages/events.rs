@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use sqlx::PgPool;
 use url::form_urlencoded::Serializer;
 
-use super::parts::{absolute, action_buttons, job_link, live, relative};
+use super::pieces::{absolute, action_buttons, job_link, live, relative};
 use crate::api::events::{Event, EventFilter, EventList, unknown_event};
 use crate::api::page::{address, keyed_table};
 use crate::api::{Problem, pipeline};

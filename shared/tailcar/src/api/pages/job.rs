@@ -7,8 +7,8 @@ use maud::{Markup, html};
 use serde_json::Value;
 use sqlx::PgPool;
 
-use super::cause;
-use super::parts::{absolute, action_buttons, actions_for, badge, job_link, live, relative, with_job_links};
+use super::pieces::{absolute, action_buttons, actions_for, badge, job_link, live, relative, with_job_links};
+use super::{cause, progress};
 use crate::api::filter::{Filter, type_link};
 use crate::api::format::{at_least, caller, label, milliseconds, number, plural};
 use crate::api::jobs::{JobList, ListedJob};
@@ -53,12 +53,13 @@ async fn of_job(db: PgPool, id: String, permission: Permission) -> Result<Markup
     let (explanation, now) = (Explanation::read(&db, &id).await?, pipeline::now(&db).await?);
     let workers = if job.state == JobState::Running { Some(Workers::read(&db).await?) } else { None };
     let worker = workers.as_ref().and_then(|workers| workers.holder_of(&id));
-    let (payload, database_rows) = payload_and_rows(&json, &rows);
-    let (title, payload) = match job.job_type.as_str() {
-        "tailcar-event" => {
-            ("Integration event", rows["events"][0]["body"].as_str().map(|body| html! { pre { (body) } }))
-        }
-        job_type => (job_type, Some(payload)),
+    let (values, database_rows) = values_and_rows(&json, &rows);
+    let (title, values) = match job.job_type.as_str() {
+        "tailcar-event" => (
+            "Integration event",
+            rows["events"][0]["body"].as_str().map(|body| html! { h2 { "Payload" } pre { (body) } }),
+        ),
+        job_type => (job_type, Some(values)),
     };
     let open_reason = job.dead_reason.as_deref().filter(|reason| *reason != "STALE" && !job.dismissed);
     let mut actions = match job.dead_reason.as_deref() {
@@ -66,20 +67,24 @@ async fn of_job(db: PgPool, id: String, permission: Permission) -> Result<Markup
         Some(_) if job.dismissed => vec!["redrive"],
         _ => actions_for(job.state).to_vec(),
     };
+    let parent_state = rows["parent"]["state"].as_str();
+    actions.retain(|action| *action != "redrive" || parent_state.is_none_or(|state| state == "waiting"));
     if permission.is_granted(&db).await? {
-        actions.extend((job.job_type != "tailcar-event").then_some("copy"));
+        let is_unreleased = rows["parts"].is_object() && rows["parts"]["released_at"].is_null();
+        actions.extend((job.job_type != "tailcar-event" && !is_unreleased).then_some("copy"));
         actions.extend(job.is_finished().then_some("delete"));
     }
     let body = html! {
         div.row.spread { h1 { (title) " " (badge(&job)) } (action_buttons(&actions, &[("job_id", &id)])) }
-        @if let Some(reason) = open_reason { (cause::banner(reason, job.error.as_deref(), &advice(&db, &job, reason).await?)) }
+        @if let Some(reason) = open_reason { (cause::banner(reason, job.error.as_deref(), &advice(&db, &job, reason, parent_state).await?)) }
         @if let Some(explanation) = &explanation { (reason(explanation, &rows)) }
+        (progress::section(&rows))
         div.cards {
             section.card { h2 { "Timeline" } (timeline(&job, &rows, now)) }
             section.card {
                 h2 { "Details" }
                 (facts(&job, &rows, is_paused, worker))
-                @if let Some(payload) = payload { h2 { "Payload" } (payload) }
+                @if let Some(values) = values { (values) }
             }
         }
         details {
@@ -90,11 +95,20 @@ async fn of_job(db: PgPool, id: String, permission: Permission) -> Result<Markup
     Ok(live(title, now, &body))
 }
 
-/// Returns what to do about `job`, which has died for `reason`.
-async fn advice(db: &PgPool, job: &ListedJob, reason: &str) -> Result<String, Problem> {
+/// Returns what to do about `job`, which has died for `reason`. `parent_state` is set if the job is a part.
+async fn advice(
+    db: &PgPool,
+    job: &ListedJob,
+    reason: &str,
+    parent_state: Option<&str>,
+) -> Result<String, Problem> {
     let job_ids = [job.job_id.as_str()];
     let is_done = !causes::done_by_copies(db, &job_ids).await?.is_empty();
-    let advice = if is_done { causes::DONE_BY_COPY } else { causes::advice(reason, job.error.as_deref()) };
+    let advice = match parent_state {
+        _ if is_done => causes::DONE_BY_COPY,
+        None | Some("waiting") => causes::advice(reason, job.error.as_deref()),
+        Some(_) => causes::OF_RELEASED_PARENT,
+    };
     Ok(match released::groups(db, &job_ids).await?.first() {
         Some(group) => {
             format!("It blocks {group}, whose later jobs wait until it succeeds or is dismissed. {advice}")
@@ -103,24 +117,40 @@ async fn advice(db: &PgPool, job: &ListedJob, reason: &str) -> Result<String, Pr
     })
 }
 
-/// Lays out the payload and the database rows. A payload that is too long for a page is cut short, and left out of the rows.
-fn payload_and_rows(json: &str, rows: &Value) -> (Markup, String) {
-    let payload = text(&rows["job"]["payload"]);
-    let laid_out = indented(beginning(payload));
+/// Lays out a payload, a result or a checkpoint from its JSON text. Returns whether all of it fits on a page.
+fn value(name: &str, json: &str) -> (Markup, bool) {
+    let laid_out = indented(beginning(json));
     let shown = beginning(&laid_out);
-    if beginning(payload) == payload && shown == laid_out {
-        return (html! { pre { (shown) } }, indented(json));
-    }
-    let mut rows = rows.clone();
-    rows["job"]["payload"] = "…".into();
-    let payload = html! {
-        p.quiet {
-            "Truncated: the full payload is " (number(payload.len() as u64)) " bytes. "
-            code { "tailcar show --json" } " prints all of it."
+    let is_whole = beginning(json) == json && shown == laid_out;
+    let markup = html! {
+        h2 { (label(name)) }
+        @if !is_whole {
+            p.quiet {
+                "Truncated: the full " (name) " is " (number(json.len() as u64)) " bytes. "
+                code { "tailcar show --json" } " prints all of it."
+            }
         }
         pre { (shown) }
     };
-    (payload, format!("{rows:#}"))
+    (markup, is_whole)
+}
+
+/// Lays out the job's result, checkpoint and payload, and the database rows. If one of those values is too long for a page, it is
+/// cut short, and they are left out of the rows.
+fn values_and_rows(json: &str, rows: &Value) -> (Markup, String) {
+    let (mut values, mut are_whole, mut short) = (Vec::new(), true, rows.clone());
+    for (row, name) in [("job", "result"), ("step", "checkpoint"), ("job", "payload")] {
+        if let Some(json) = rows[row][name].as_str() {
+            let (markup, is_whole) = value(name, json);
+            values.push(markup);
+            are_whole &= is_whole;
+            short[row][name] = "…".into();
+        }
+    }
+    (
+        html! { @for value in values { (value) } },
+        if are_whole { indented(json) } else { format!("{short:#}") },
+    )
 }
 
 fn reason(Explanation { summary, advice, holder }: &Explanation, rows: &Value) -> Markup {
@@ -144,6 +174,9 @@ fn facts(job: &ListedJob, rows: &Value, is_paused: bool, worker: Option<&Worker>
         dl.facts {
             dt { "Id" } dd { code { (job.job_id) } }
             @if let Some(key) = &job.key { dt { "Key" } dd { code { (key) } } }
+            @if let Some(parent) = rows["parent"]["job_id"].as_str() {
+                dt { "Part of" } dd.text { (text(&rows["parent"]["job_type"])) " " (job_link(parent)) " (" (text(&rows["parent"]["state"])) ")" }
+            }
             @if let Some(group) = &job.group {
                 @let of_group = Filter { group: Some(group.clone()), ..Filter::of(&job.destination, None) };
                 dt { "Group" } dd { a href=(address(&of_group.link())) { code { (group) } } }
@@ -177,12 +210,12 @@ fn facts(job: &ListedJob, rows: &Value, is_paused: bool, worker: Option<&Worker>
     }
 }
 
-struct Step<'a> {
+struct Entry<'a> {
     at: DateTime<Utc>,
     tone: &'static str,
     title: String,
     detail: Option<&'a str>,
-    /// The failed attempts that this step stands for.
+    /// The failed attempts that this entry stands for.
     attempts: &'a [Value],
 }
 
@@ -192,23 +225,23 @@ fn timeline(job: &ListedJob, rows: &Value, now: DateTime<Utc>) -> Markup {
             p.quiet { "Only the last " (ACTIONS_MAX) " operator actions and previews were loaded." }
         }
         ol.timeline {
-            @for step in history(job, rows).into_iter().chain([present(job, rows, now)]) {
-                li.(step.tone) {
-                    div { strong { (step.title) } br; small { (absolute(step.at)) " · " (relative(step.at, now)) } }
-                    @if let Some(detail) = step.detail { pre { (detail) } }
-                    (where_they_ran(step.attempts))
+            @for entry in history(job, rows).into_iter().chain([present(job, rows, now)]) {
+                li.(entry.tone) {
+                    div { strong { (entry.title) } br; small { (absolute(entry.at)) " · " (relative(entry.at, now)) } }
+                    @if let Some(detail) = entry.detail { pre { (detail) } }
+                    (where_they_ran(entry.attempts))
                 }
             }
         }
     }
 }
 
-fn history<'a>(job: &ListedJob, rows: &'a Value) -> Vec<Step<'a>> {
-    let step = |at, tone, title, detail| Some(Step { at: time(at)?, tone, title, detail, attempts: &[] });
-    let created = step(&rows["job"]["created_at"], "quiet", "Enqueued".to_owned(), None);
+fn history<'a>(job: &ListedJob, rows: &'a Value) -> Vec<Entry<'a>> {
+    let entry = |at, tone, title, detail| Some(Entry { at: time(at)?, tone, title, detail, attempts: &[] });
+    let created = entry(&rows["job"]["created_at"], "quiet", "Enqueued".to_owned(), None);
     let sent = list(&rows["events"])
         .iter()
-        .map(|event| step(&event["published_at"], "quiet", "Sent to the queue".to_owned(), None));
+        .map(|event| entry(&event["published_at"], "quiet", "Sent to the queue".to_owned(), None));
     let is_repeated = |one: &Value, next: &Value| {
         ["error", "redrive_generation"].iter().all(|field| one[field] == next[field])
     };
@@ -216,24 +249,42 @@ fn history<'a>(job: &ListedJob, rows: &'a Value) -> Vec<Step<'a>> {
     let acted = list(&rows["actions"]).iter().filter(|action| action["dry_run"] == false).map(|action| {
         let title =
             format!("{} requested by {}", label(text(&action["action"])), caller(text(&action["who"])));
-        step(&action["acted_at"], "info", title, action["why"].as_str())
+        entry(&action["acted_at"], "info", title, action["why"].as_str())
     });
     let title = format!("Attempt {} started", job.attempts);
-    let started = job.started_at.map(|at| Step { at, tone: "info", title, detail: None, attempts: &[] });
-    let mut steps: Vec<_> =
-        [created, started].into_iter().chain(sent).chain(failed).chain(acted).flatten().collect();
-    steps.sort_by_key(|step| step.at);
-    steps
+    let started = job.started_at.map(|at| Entry { at, tone: "info", title, detail: None, attempts: &[] });
+    let released = entry(&rows["parts"]["released_at"], "quiet", "Released".to_owned(), None);
+    let stepped = entry(
+        &rows["step"]["stepped_at"],
+        "good",
+        format!("Step {} committed", rows["step"]["number"]),
+        None,
+    );
+    let mut entries: Vec<_> = [created, released, stepped, started]
+        .into_iter()
+        .chain(sent)
+        .chain(failed)
+        .chain(acted)
+        .flatten()
+        .collect();
+    entries.sort_by_key(|entry| entry.at);
+    entries
 }
 
-/// Returns one step for `attempts`, which have failed in a row with the same error.
-fn failures(attempts: &[Value]) -> Option<Step<'_>> {
+/// Returns one entry for `attempts`, which have failed in a row with the same error.
+fn failures(attempts: &[Value]) -> Option<Entry<'_>> {
     let (first, last) = (attempts.first()?, attempts.last()?);
     let title = match attempts {
         [_] => format!("Attempt {} failed", last["attempt"]),
         _ => format!("Attempts {} to {} failed", first["attempt"], last["attempt"]),
     };
-    Some(Step { at: time(&last["failed_at"])?, tone: "bad", title, detail: last["error"].as_str(), attempts })
+    Some(Entry {
+        at: time(&last["failed_at"])?,
+        tone: "bad",
+        title,
+        detail: last["error"].as_str(),
+        attempts,
+    })
 }
 
 fn where_they_ran(attempts: &[Value]) -> Markup {
@@ -256,7 +307,7 @@ fn where_they_ran(attempts: &[Value]) -> Markup {
 }
 
 /// Returns the timeline's entry for the job's present state. It is always shown last, and not sorted by time.
-fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Step<'a> {
+fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Entry<'a> {
     let row = &rows["job"];
     let at = time(&row["lease_until"]).or(time(&row["dismissed_at"])).unwrap_or(job.at);
     let is_unsent = list(&rows["events"]).last().is_some_and(|event| event["status"] == "NEW");
@@ -265,6 +316,7 @@ fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Step<'a>
         JobState::Queued | JobState::Retrying if !rows["turn"].is_null() => {
             ("quiet", "Waiting for its turn".to_owned())
         }
+        JobState::Waiting => ("other", "Waiting for its parts".to_owned()),
         JobState::Queued if is_unsent => ("quiet", "Waiting in the outbox".to_owned()),
         JobState::Queued => ("quiet", "Waiting for a consumer".to_owned()),
         JobState::Running if at > now => {
@@ -281,7 +333,7 @@ fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Step<'a>
     };
     let is_shown =
         list(&rows["failures"]).last().is_some_and(|failure| failure["error"] == row["last_error"]);
-    Step {
+    Entry {
         at,
         tone,
         title,

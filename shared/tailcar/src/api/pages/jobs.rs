@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use sqlx::PgPool;
 
 use super::events;
-use super::parts::{absolute, action_buttons, actions_for, job_table, live};
+use super::pieces::{absolute, action_buttons, actions_for, job_link, job_table, live};
 use crate::api::events::Event;
 use crate::api::filter::{Filter, LIMIT_MAX, is_finished};
 use crate::api::format::{at_least, label, number, plural};
@@ -26,7 +26,8 @@ pub async fn show(
     permission: Permission,
 ) -> Result<Markup, Problem> {
     let counts = Counts::read(&db).await?;
-    let list = JobList::read(&db, &filter, &counts).await?;
+    let resolved = filter.resolved(&db).await?;
+    let list = JobList::read(&db, &resolved, &counts).await?;
     let lanes = gauges::lanes(&db).await?;
     let now = pipeline::now(&db).await?;
     let mut destinations = counts.destinations();
@@ -37,10 +38,10 @@ pub async fn show(
     let text = filter.text().unwrap_or_default();
     let events = Event::named(&db, text, "").await?.len();
     let body = html! {
-        h1 { "Jobs" }
+        h1 { @if let Some(parent) = &resolved.parent { "Parts of job " (job_link(parent)) } @else { "Jobs" } }
         @if events > 0 { p { a href=(events::link("search", text)) { "Found " (plural(events, "integration event")) " with this id." } } }
         (tabs(&filter, &counts))
-        div.row.spread { (form(&filter, &destinations)) (actions(&filter, &list)) @if may_delete { (deletion(&list)) } }
+        div.row.spread { (form(&filter, &destinations)) (actions(&resolved, &list)) @if may_delete { (deletion(&list)) } }
         @if list.jobs.is_empty() { (nothing_found(&filter, &list)) } @else { (job_table(&list.jobs, now)) }
         (rest(&filter, &list))
     };
@@ -51,6 +52,7 @@ fn tabs(filter: &Filter, counts: &Counts) -> Markup {
     let is_counted = filter.text().is_none()
         && filter.job_type.is_none()
         && filter.group.is_none()
+        && filter.parent.is_none()
         && filter.before.is_none();
     html! {
         nav aria-label="States" {
@@ -76,6 +78,7 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
             input type="search" name="contains" value=[filter.text()] aria-label="Key, id or text" placeholder="Key, id or text";
             input name="job_type" value=[&filter.job_type] aria-label="Type" placeholder="Type";
             @if let Some(group) = &filter.group { input name="group" value=(group) aria-label="Group" placeholder="Group"; }
+            @if let Some(parent) = &filter.parent { input name="parent" value=(parent) aria-label="Parent" placeholder="Parent"; }
             select name="destination" aria-label="Destination" {
                 option value="" { "All destinations" }
                 @for name in destinations {
@@ -91,24 +94,28 @@ fn form(filter: &Filter, destinations: &BTreeSet<&str>) -> Markup {
 /// matching jobs. But an action's filter cannot select by text, by time or by the state `running`. For such a list, the form
 /// sends the id of each listed job instead.
 fn actions(filter: &Filter, list: &JobList) -> Markup {
-    if filter.state.is_none() && filter.group.is_some() && !list.jobs.is_empty() {
+    if filter.state.is_none() && (filter.group.is_some() || filter.parent.is_some()) && !list.jobs.is_empty()
+    {
         return unless_read_only(html! { small { "Choose a state to act on its jobs." } });
     }
     let Some(state) = filter.state.filter(|state| !is_history(*state) && !list.jobs.is_empty()) else {
         return html! {};
     };
-    let (scope, fields): (_, Vec<_>) = if filter.text().is_some()
-        || filter.before.is_some()
-        || state == JobState::Running
-    {
-        let scope = if list.more { "Only the listed jobs, though more match:" } else { "The listed jobs:" };
-        (scope, list.jobs.iter().map(|job| ("job_id", job.job_id.as_str())).collect())
-    } else {
-        let names =
-            [("destination", &filter.destination), ("job_type", &filter.job_type), ("group", &filter.group)];
-        let given = names.into_iter().filter_map(|(field, name)| Some((field, name.as_deref()?)));
-        ("All matching jobs:", given.chain([("state", state.as_str())]).collect())
-    };
+    let (scope, fields): (_, Vec<_>) =
+        if filter.text().is_some() || filter.before.is_some() || state == JobState::Running {
+            let scope =
+                if list.more { "Only the listed jobs, though more match:" } else { "The listed jobs:" };
+            (scope, list.jobs.iter().map(|job| ("job_id", job.job_id.as_str())).collect())
+        } else {
+            let names = [
+                ("destination", &filter.destination),
+                ("job_type", &filter.job_type),
+                ("group", &filter.group),
+                ("parent", &filter.parent),
+            ];
+            let given = names.into_iter().filter_map(|(field, name)| Some((field, name.as_deref()?)));
+            ("All matching jobs:", given.chain([("state", state.as_str())]).collect())
+        };
     unless_read_only(html! { div.row { small { (scope) } (action_buttons(actions_for(state), &fields)) } })
 }
 
@@ -165,7 +172,11 @@ fn rest(filter: &Filter, list: &JobList) -> Markup {
                 (button(Filter { before: list.searched_back_to, ..filter.clone() }, "Search further back"))
             }
         }
-        @if list.partial_backlog {
+        @if let Some(parent) = filter.parent.as_ref().filter(|_| list.partial) {
+            p.quiet {
+                "Not all parts were examined. " code { "tailcar jobs --all --parent " (parent) } " lists every one."
+            }
+        } @else if list.partial_backlog {
             p.quiet {
                 "Only the start of a long backlog was examined: up to " (number(SCAN_MAX.into())) " jobs. "
                 @if filter.group.is_some() { "Jobs waiting for their turn are found regardless of backlog size." }

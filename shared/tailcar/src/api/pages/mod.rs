@@ -1,7 +1,7 @@
 //! The console's pages, under `/pipeline`. They are rendered on the server, and work without their one script, which only
 //! refreshes them.
 //!
-//! Each page has a module, and `routes` lists their addresses. `action` renders previews and results. `parts`, `chart` and
+//! Each page has a module, and `routes` lists their addresses. `action` renders previews and results. `pieces`, `chart` and
 //! `period` hold what several pages share, and `destinations` is the main table of the overview. A *tone* is the CSS class that
 //! gives an element its colour, such as `good` or `bad`.
 
@@ -15,9 +15,10 @@ mod groups;
 mod job;
 mod jobs;
 mod overview;
-mod parts;
 pub mod pause;
 mod period;
+mod pieces;
+mod progress;
 mod quarantine;
 mod schedules;
 mod types;
@@ -28,7 +29,7 @@ use axum::routing::get;
 use sqlx::PgPool;
 use utoipa_axum::router::OpenApiRouter;
 
-pub use self::parts::live;
+pub use self::pieces::live;
 
 pub fn routes() -> OpenApiRouter<PgPool> {
     let script = async || ([(header::CONTENT_TYPE, "text/javascript")], include_str!("refresh.js"));

@@ -7,8 +7,8 @@ use sqlx::PgPool;
 
 use super::chart::Chart;
 use super::destinations;
-use super::parts::{live, relative, tone, with_job_links};
 use super::period::Choice;
+use super::pieces::{live, relative, tone, with_job_links};
 use crate::api::Problem;
 use crate::api::destination::Destination;
 use crate::api::filter::{Filter, type_link};

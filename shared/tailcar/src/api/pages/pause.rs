@@ -8,7 +8,7 @@ use maud::{Markup, Render, html};
 use serde::Deserialize;
 use sqlx::PgPool;
 
-use super::parts::{absolute, confirmation};
+use super::pieces::{absolute, confirmation};
 use crate::Error;
 use crate::api::format::caller;
 use crate::api::{Problem, page};

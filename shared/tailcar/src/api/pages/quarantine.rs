@@ -4,7 +4,7 @@ use axum::extract::State;
 use maud::{Markup, html};
 use sqlx::PgPool;
 
-use super::parts::{absolute, live, relative};
+use super::pieces::{absolute, live, relative};
 use crate::api::quarantine::Quarantine;
 use crate::api::{Problem, pipeline};
 

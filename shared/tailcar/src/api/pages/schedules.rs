@@ -5,7 +5,7 @@ use chrono::{DateTime, Utc};
 use maud::{Markup, html};
 use sqlx::PgPool;
 
-use super::parts::{absolute, badge, live, relative};
+use super::pieces::{absolute, badge, live, relative};
 use crate::api::filter::type_link;
 use crate::api::page::{address, table};
 use crate::api::schedules::{ListedSchedule, ScheduleFilter, ScheduleList};

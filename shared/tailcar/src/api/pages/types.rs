@@ -11,8 +11,8 @@ use serde::Deserialize;
 use sqlx::PgPool;
 
 use super::chart::Chart;
-use super::parts::{live, longest_wait, relative};
 use super::period::{Choice, Period};
+use super::pieces::{live, longest_wait, relative};
 use crate::api::filter::{Filter, type_link};
 use crate::api::format::{at_least, duration, milliseconds, number};
 use crate::api::page::{address, keyed_table};

@@ -5,7 +5,7 @@ use chrono::{DateTime, Utc};
 use maud::{Markup, html};
 use sqlx::PgPool;
 
-use super::parts::{job_link, live, relative};
+use super::pieces::{job_link, live, relative};
 use crate::api::filter::Filter;
 use crate::api::format::number;
 use crate::api::page::{address, keyed_table};

@@ -40,4 +40,13 @@ impl Baseline {
             .map_or(LONG_SECONDS_IF_UNKNOWN, |mean| least.max((10 * mean).max(2 * times.longest_ms) / 1_000));
         Self { times, is_exceeded: run_seconds > limit }
     }
+
+    /// Judges a job that has committed steps by how long its present one has run. Its type's run times are only those of last
+    /// steps, which often do nothing but return the result.
+    pub(super) fn of_step(run_time: TimeDelta) -> Self {
+        Self {
+            times: Waited::default(),
+            is_exceeded: run_time.num_seconds() > LONG_SECONDS_IF_UNSURE.cast_signed(),
+        }
+    }
 }

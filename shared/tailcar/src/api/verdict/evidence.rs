@@ -4,13 +4,14 @@
 use chrono::{DateTime, Utc};
 use sqlx::PgPool;
 
-use super::Moment;
 use super::deploys::{self, Disagreement};
 use super::failing_worker::FailingWorker;
 use super::stored_schedules::{self, Troubled};
+use super::{Moment, parents};
 use crate::Error;
 use crate::api::groups::Blocked;
 use crate::api::lock::{Blocking, Lock};
+use crate::api::parents::Parent;
 use crate::api::pipeline::Pipeline;
 use crate::api::quarantine;
 use crate::api::reason::{Context, Diagnosis};
@@ -42,6 +43,7 @@ pub struct Evidence<'a> {
     pub failing_queues: Vec<FailingQueue>,
     pub lagging_sequences: Vec<String>,
     pub troubled_schedules: Vec<Troubled>,
+    pub troubled_parents: Vec<Parent>,
 }
 
 impl<'a> Evidence<'a> {
@@ -63,6 +65,7 @@ impl<'a> Evidence<'a> {
             failing_queues: failing::queues(db).await?,
             lagging_sequences: deploys::lagging_sequences(db).await?,
             troubled_schedules: stored_schedules::read(db).await?,
+            troubled_parents: parents::read(db, pipeline).await?,
             failing,
             failing_workers,
             blocked_groups,

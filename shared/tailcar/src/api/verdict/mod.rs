@@ -6,7 +6,7 @@
 //! - Problems of jobs come from the [reasons](super::reason) why they have not finished. [`lateness`] decides whether the oldest
 //!   jobs of each type are late, and [`jobs`] writes the findings for them.
 //! - [`consumer`] notices a function that finishes nothing, and [`failing_worker`] a worker that has most of the failures.
-//! - [`destination`] reports what stops a whole destination.
+//! - [`destination`] reports what stops a whole destination, and [`parents`] the jobs that wait for their parts in vain.
 //! - [`database`], [`dead`], [`deploys`], [`workers`], [`receiving`], [`ticks`], [`stored_schedules`] and [`housekeeping`] check
 //!   what is not about an unfinished job.
 //!
@@ -24,6 +24,7 @@ mod housekeeping;
 mod jobs;
 mod lateness;
 mod moment;
+mod parents;
 mod receiving;
 mod stored_schedules;
 mod ticks;
@@ -84,6 +85,8 @@ pub enum Kind {
     FailingSchedule,
     OverdueSchedule,
     SkippedTick,
+    HeldParent,
+    UnreleasedParent,
     DeadJobs,
     Quarantine,
     Reconciler,
@@ -120,6 +123,8 @@ impl Kind {
             | DeadJobs
             | Sequence
             | Self::BadPayload
+            | Self::HeldParent
+            | Self::UnreleasedParent
             | Self::FailingSchedule
             | Self::OverdueSchedule
             | Self::CannotReceive => Severity::Error,
@@ -135,7 +140,7 @@ pub struct Finding {
     /// `locked`, `database`, `blocked`, `paused`, `cannot_start`, `no_worker`, `crashing`, `suspects`, `failing`, `interrupted`,
     /// `no_handler`, `bad_payload`, `long_running`, `growing`, `stalled`, `behind`, `failing_schedule`, `overdue_schedule`,
     /// `skipped_tick`, `blocked_group`, `dead_jobs`, `quarantine`, `reconciler`, `retention`, `old_snapshot`, `cannot_receive`,
-    /// `failing_worker`, `disagreement` or `sequence`.
+    /// `failing_worker`, `held_parent`, `unreleased_parent`, `disagreement` or `sequence`.
     #[schema(value_type = String)]
     pub kind: Kind,
     pub destination: Option<String>,
@@ -194,6 +199,7 @@ pub(super) async fn findings(
     if findings.iter().all(|finding| finding.kind != Kind::Crashing) {
         findings.extend(workers::crashing(&evidence));
     }
+    findings.extend(parents::findings(&evidence));
     findings.extend(workers::suspects(&evidence));
     findings.extend(evidence.failing_workers.iter().map(FailingWorker::finding));
     findings.extend(receiving::findings(&evidence));

@@ -37,8 +37,13 @@ async fn each(
     let rows = sqlx::query!(
         r#"
         -- cancel::each
-        select id as "job_id!", was, is_cancelled is true as "is_cancelled!"
-          from unnest($1::text[]) as id
+        --
+        -- A parent comes before its parts. It cancels them itself, and so can restore them.
+        select id as "job_id!", was, (is_cancelled or was_unfinished and was = 'cancelled') is true as "is_cancelled!"
+          from (select id, (select finished_at is null from tailcar_outbox.tailcar_job_detail where job_id = id) as was_unfinished
+                  from unnest($1::text[]) with ordinality as asked (id, position)
+                 order by (select depth from tailcar_outbox.job_parent where job_id = id), position
+                offset 0) as asked
           left join lateral (
                select was, outcome = 'CANCELLED' as is_cancelled
                  from tailcar_outbox.tailcar_cancel(case when not $2 then id end, by_service => false)

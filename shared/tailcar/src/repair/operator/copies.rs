@@ -126,7 +126,7 @@ pub(super) async fn notes_on_redrive(
 }
 
 /// Returns the warnings for an action that has carried out a preview. They name the duplicates for which a redrive skipped jobs.
-pub(crate) async fn notes_on_result(db: &PgPool, report: &Report) -> Result<Vec<String>, Error> {
+pub(super) async fn notes_on_result(db: &PgPool, report: &Report) -> Result<Vec<String>, Error> {
     if report.action != Action::Redrive || report.with(Outcome::Changed).is_empty() {
         return Ok(Vec::new());
     }

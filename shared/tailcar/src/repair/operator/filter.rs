@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use sqlx::{PgConnection, PgExecutor};
 
 use crate::fault::FaultPoint;
-use crate::{Error, JobState};
+use crate::{Error, JobId, JobState};
 
 /// The conditions that a job has to meet to be selected. A field that is `None` matches every job, except as noted for `state`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,12 +16,14 @@ pub struct Filter {
     pub job_type: Option<String>,
     pub destination: Option<String>,
     pub group: Option<String>,
+    /// The job whose parts are selected. Their own parts are not.
+    pub parent: Option<JobId>,
     /// A hash from the SQL function `tailcar_cause`, which is the same for all jobs that died of the same cause.
     pub cause: Option<String>,
     pub dead_at_least: Option<Duration>,
     pub dead_at_most: Option<Duration>,
     /// The state that an unfinished job has to be in; a search for dead jobs ignores it. `None` matches all unfinished jobs
-    /// except those that are scheduled for later.
+    /// except those that are scheduled for later or wait for parts. With `parent`, it matches those too.
     pub state: Option<JobState>,
     /// The id of an earlier operator action in the audit log, whose time serves as a cut-off. Dead jobs that died after it do not
     /// match, and neither do unfinished jobs that were enqueued after it.
@@ -40,6 +42,7 @@ impl Filter {
             "job_type": self.job_type,
             "destination": self.destination,
             "group": self.group,
+            "parent": self.parent,
             "state": self.state.map(JobState::as_str),
             "cause": self.cause,
             "as_of": self.as_of,
@@ -55,6 +58,8 @@ impl Filter {
 
     /// Returns the ids of the matching DEAD jobs that still need an operator, longest dead first. That leaves out jobs that an
     /// operator has dismissed, and STALE jobs, whose input has been replaced.
+    ///
+    /// Parts that can no longer be redriven come last, so that they do not use up the limit of one action after another.
     ///
     /// If `among` is given, only jobs with these ids are considered. Jobs whose id is in `except` are left out.
     pub(super) async fn dead_jobs(
@@ -81,7 +86,9 @@ impl Filter {
                and ($8::bigint is null or finished_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $8))
                and ($10::text[] is null or job_id = any($10))
                and job_id not in (select unnest($11::text[]))
-             order by finished_at, job_id
+               and ($12::text is null or parent_id = $12)
+             order by parent_id is not null and not exists (select from tailcar_outbox.job_waiting where job_id = job_death.parent_id),
+                      finished_at, job_id
              limit $7
             "#,
             self.reason,
@@ -95,6 +102,7 @@ impl Filter {
             self.group,
             among,
             except,
+            self.parent.as_ref().map(JobId::as_str),
         )
         .fetch_all(db)
         .fault_point("filter::dead_jobs")
@@ -107,7 +115,7 @@ impl Filter {
     /// With `only_delayed`, it returns only the jobs that `run_now` can speed up: those that are not due yet, and those whose
     /// outbox event is not due to be sent yet. A job that is due but *parked*, which means held back by a concurrency, order or
     /// rate limit, is left out, because `run_now` does not override limits.
-    pub(super) async fn waiting_jobs(
+    pub(super) async fn unfinished_jobs(
         &self,
         db: &mut PgConnection,
         only_delayed: bool,
@@ -115,17 +123,18 @@ impl Filter {
     ) -> Result<Vec<String>, Error> {
         let found = sqlx::query_scalar!(
             r#"
-            -- filter::waiting_jobs
+            -- filter::unfinished_jobs
             select job_id
               from tailcar_outbox.outbox
              where enqueued_at > case when $1 = 'scheduled' then now() else '-infinity' end
-               and enqueued_at <= case when $1 = 'scheduled' then 'infinity' else now() end
+               and enqueued_at <= case when $1 = 'scheduled' or $8::text is not null and not $4 then 'infinity' else now() end
+               and ($8 is null or parent_id = $8)
                and ($1::text is null or tailcar_outbox.tailcar_state(status, enqueued_at, null, null) = $1)
                and ($2::text is null or job_type = $2)
                and ($3::text is null or destination = $3)
                and ($7::text is null or turn_group = $7)
                and (not $4 or greatest(next_attempt_at, send_at, hidden_until) > now())
-           and ($6::bigint is null
+               and ($6::bigint is null
                     or greatest(created_at, case when $4 then last_requeued_at end)
                        <= (select acted_at from tailcar_outbox.operator_action where action_id = $6))
              order by destination, enqueued_at
@@ -138,11 +147,45 @@ impl Filter {
             limit,
             self.as_of,
             self.group,
+            self.parent.as_ref().map(JobId::as_str),
         )
         .fetch_all(db)
-        .fault_point("filter::waiting_jobs")
+        .fault_point("filter::unfinished_jobs")
         .await?;
         Ok(found)
+    }
+
+    /// Returns the ids of the matching jobs that wait for their parts, by destination and then oldest first.
+    pub(super) async fn waiting_parents(
+        &self,
+        db: &mut PgConnection,
+        limit: i64,
+    ) -> Result<Vec<String>, Error> {
+        if !self.state.map_or(self.parent.is_some(), |state| state == JobState::Waiting) {
+            return Ok(Vec::new());
+        }
+        let found = sqlx::query_scalar!(
+            r#"
+            -- filter::waiting_parents
+            select job_id
+              from tailcar_outbox.job_waiting as waiting
+              join tailcar_outbox.job using (job_id)
+             where ($1::text is null or waiting.destination = $1)
+               and ($2::text is null or waiting.job_type = $2)
+               and ($3::text is null or job.group_name = $3)
+               and ($4::text is null or job.parent_id = $4)
+               and ($5::bigint is null or job.created_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $5))
+             order by waiting.destination, waiting_since
+             limit $6
+            "#,
+            self.destination,
+            self.job_type,
+            self.group,
+            self.parent.as_ref().map(JobId::as_str),
+            self.as_of,
+            limit,
+        );
+        Ok(found.fetch_all(db).fault_point("filter::waiting_parents").await?)
     }
 
     /// Returns the ids of the unsent integration events that match, oldest first. They count as queued, but only for a filter that
@@ -152,7 +195,8 @@ impl Filter {
         db: &mut PgConnection,
         limit: i64,
     ) -> Result<Vec<String>, Error> {
-        if self.state != Some(JobState::Queued) || self.job_type.is_some() || self.group.is_some() {
+        let is_about_jobs = self.job_type.is_some() || self.group.is_some() || self.parent.is_some();
+        if self.state != Some(JobState::Queued) || is_about_jobs {
             return Ok(Vec::new());
         }
         let found = sqlx::query_scalar!(

@@ -26,10 +26,13 @@ const SHOWN_BYTES_MAX: usize = 128 * 1024;
 /// died. `turn` says which limit holds the job back, if any. `window` is only for a job of the bundled market-data pipeline, and
 /// is the row of the minute of data that it works on.
 ///
+/// `step` is the last step that the job has committed, and `parts` has a parent's counts. `progress` comes from the one or else the
+/// other. `parent` is the job that this one is a part of. Reading them costs the same however many parts there are.
+///
 /// The fields of a row are named like its columns. Besides `started_at`, `lease_ended` and `snoozed`, the result has these
 /// fields:
 /// `{"job": {…}, "state": …, "turn": {…} | null, "window": {…} | null, "failures": […], "events": […], "copies": […],
-/// "failure_jobs": […], "actions": […]}`.
+/// "failure_jobs": […], "actions": […], "step": {…} | null, "parts": {…} | null, "progress": {…} | null, "parent": {…} | null}`.
 /// If `serde_json` cannot parse the result, the whole JSON text is returned as a string.
 pub async fn job(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Option<Value>, Error> {
     Ok(text(db, job_id)
@@ -58,7 +61,7 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
             select action_id, acted_at, result #>> '{created, 0}' as copy_id,
                    (select tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at)
                       from tailcar_outbox.tailcar_job_detail
-                     where job_id = result #>> '{created, 0}') as state
+                     where job_id = operator_action.result #>> '{created, 0}') as state
               from tailcar_outbox.operator_action
              where result @> jsonb_build_object('copied', jsonb_build_array($1)) and not dry_run
         ), failure_jobs as (
@@ -75,6 +78,25 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
                    'snoozed', status = 'RETRY'
                               and tailcar_outbox.tailcar_last_ending(last_ending, last_error, blocked_count)
                                   is not distinct from 'snoozed',
+                   'step', (select json_build_object('number', step, 'checkpoint', checkpoint, 'stepped_at', stepped_at)
+                              from tailcar_outbox.job_step
+                             where job_id = job.job_id),
+                   'parts', (select json_build_object('total', parts, 'unfinished', parts - succeeded - dead - cancelled,
+                                                      'succeeded', succeeded, 'dead', dead, 'cancelled', cancelled,
+                                                      'dead_parts', case when counts_dead then 'count' else 'hold' end,
+                                                      'released_at', released_at)
+                               from tailcar_outbox.tailcar_part_counts(job.job_id) as counts
+                              where counts.job_id is not null),
+                   'progress', (select json_build_object('done', done, 'total', total)
+                                  from tailcar_outbox.tailcar_job_status(job.job_id)
+                                 where done is not null
+                                   and (exists (select from tailcar_outbox.job_step where job_id = job.job_id)
+                                        or exists (select from tailcar_outbox.job_parent where job_id = job.job_id))),
+                   'parent', (select json_build_object(
+                                         'job_id', job_id, 'job_type', job_type, 'key', job_key,
+                                         'state', tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at))
+                                from tailcar_outbox.tailcar_job_detail
+                               where job_id = job.parent_id),
                    'turn', tailcar_outbox.tailcar_turn_of(job_id),
                    'window', (select to_json(w)
                                 from tailcar_outbox.collection_window w
@@ -114,26 +136,40 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
     Ok(found)
 }
 
-/// Parses the JSON of [`job`], but turns the payload into a string that holds its JSON text, so that parsing cannot alter it, for
-/// example by rounding a number.
+/// Parses the JSON of [`job`], but turns the payload, the result and the checkpoint into strings that hold their JSON text, so that
+/// parsing cannot alter them, for example by rounding a number. A missing result stays null.
 pub fn with_payload_as_text(json: &str) -> serde_json::Result<Value> {
     #[derive(Deserialize)]
     struct Seen<'a> {
         #[serde(borrow)]
         job: Row<'a>,
+        step: Option<Step<'a>>,
     }
     #[derive(Deserialize)]
     struct Row<'a> {
         #[serde(borrow)]
         payload: &'a RawValue,
+        result: Option<&'a RawValue>,
+    }
+    #[derive(Deserialize)]
+    struct Step<'a> {
+        #[serde(borrow)]
+        checkpoint: &'a RawValue,
     }
 
-    let payload = serde_json::from_str::<Seen<'_>>(json)?.job.payload.get();
-    // `payload` is a slice of `json`, so its address gives its position. A search for its text could find the same text inside a
+    let Seen { job, step } = serde_json::from_str(json)?;
+    let values = [Some(job.payload), job.result, step.map(|step| step.checkpoint)];
+    // Each value is a slice of `json`, so its address gives its position. A search for its text could find the same text inside a
     // string.
-    let start = payload.as_ptr().addr() - json.as_ptr().addr();
-    let (before, after) = (&json[..start], &json[start + payload.len()..]);
-    serde_json::from_str(&format!("{before}{}{after}", Value::from(payload)))
+    let mut values: Vec<_> = values.into_iter().flatten().map(RawValue::get).collect();
+    values.sort_by_key(|value| value.as_ptr().addr());
+    let (mut quoted, mut copied) = (String::new(), 0);
+    for value in values {
+        let start = value.as_ptr().addr() - json.as_ptr().addr();
+        quoted.extend([&json[copied..start], Value::from(value).to_string().as_str()]);
+        copied = start + value.len();
+    }
+    serde_json::from_str(&(quoted + &json[copied..]))
 }
 
 /// Returns the part of `payload` that a page or a table shows, which is all of it unless it is large.
@@ -187,7 +223,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_payload_becomes_text() {
+    fn only_the_values_of_users_become_text() {
+        let json = r#"{"step": {"checkpoint": null}, "job": {"result": [1e400], "payload": {}}}"#;
+        assert_eq!(
+            with_payload_as_text(json).unwrap(),
+            json!({ "step": { "checkpoint": "null" }, "job": { "result": "[1e400]", "payload": "{}" } })
+        );
         let seen = with_payload_as_text(r#"{"job": {"job_key": "{}", "payload": {}, "n": 1}}"#).unwrap();
         assert_eq!(seen, json!({ "job": { "job_key": "{}", "payload": "{}", "n": 1 } }));
     }

@@ -17,6 +17,7 @@ pub mod inspect;
 mod key_order;
 pub mod lane;
 pub mod order;
+mod parents;
 pub mod privileged;
 pub mod redrive;
 pub(crate) mod released;
@@ -39,8 +40,6 @@ use self::wire::{Action, Report, Request};
 use crate::process::function::is_watched;
 
 pub use copies::ReportWithNotes;
-#[cfg(feature = "_pages")]
-pub(crate) use copies::notes_on_result;
 pub use request::{BadRequest, OperatorRequest, read};
 
 const ONLY_DRY_RUNS: &str =
@@ -118,13 +117,14 @@ pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<Repo
     let notes = match &request {
         OperatorRequest::Redrive { order, .. } => notes_on_redrive(db, order, &report).await,
         OperatorRequest::Dismiss { .. } | OperatorRequest::Cancel { .. } if report.dry_run => {
-            released::notes(db, &report).await
+            notes_on_removal(db, &report).await
         }
         _ => Ok(vec![]),
     };
     // If the notes cannot be read, a dry run fails, since it must not lack its warnings. A real action succeeds without them: its
     // jobs have been changed, and an error would suggest that they have not.
-    let notes = if report.dry_run { notes? } else { notes.unwrap_or_default() };
+    let mut notes = if report.dry_run { notes? } else { notes.unwrap_or_default() };
+    notes.extend(parents::advice(&report));
     Ok(ReportWithNotes { report, notes })
 }
 
@@ -135,8 +135,20 @@ async fn notes_on_redrive(db: &PgPool, order: &Order, report: &Report) -> Result
     }
     if report.dry_run {
         notes.extend(hazards::notes(db, report).await?);
+        notes.extend(parents::notes(db, report).await?);
     }
     Ok(notes)
+}
+
+/// Says which ordered groups and parents would go on without the jobs that `preview` dismisses or cancels.
+async fn notes_on_removal(db: &PgPool, preview: &Report) -> Result<Vec<String>, crate::Error> {
+    Ok([released::notes(db, preview).await?, parents::notes(db, preview).await?].concat())
+}
+
+/// Returns the notes for the page with the result of an action.
+#[cfg(feature = "_pages")]
+pub(crate) async fn notes_on_result(db: &PgPool, report: &Report) -> Result<Vec<String>, crate::Error> {
+    Ok(copies::notes_on_result(db, report).await?.into_iter().chain(parents::advice(report)).collect())
 }
 
 async fn refuse_unknown_preview(db: &PgPool, request: &OperatorRequest) -> Result<(), Error> {

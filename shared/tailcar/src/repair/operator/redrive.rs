@@ -3,7 +3,7 @@
 //! A redrive raises the job's counter `redrive_generation`. Each message carries that counter, so the job's older messages are
 //! ignored wherever they still are. The new message is built from the job's row, never from an old message. The
 //! jobs and the row in the audit log commit in one transaction. A *stale* job, whose input has been replaced since
-//! it was enqueued, is refused, because it could only die as STALE again.
+//! it was enqueued, is refused, because it could only die as STALE again. So is a part whose parent no longer waits.
 
 use sqlx::{PgConnection, PgPool};
 
@@ -25,6 +25,10 @@ pub enum Redriven {
     Stale,
     /// The job was refused, because only a DEAD job can be redriven.
     NotDead(JobStatus),
+    /// The job was refused, because it is a part whose parent has been released.
+    ParentReleased,
+    /// The job was refused, because it is a part whose parent is cancelled.
+    ParentCancelled,
     /// No job has this id.
     Missing,
 }
@@ -43,6 +47,8 @@ impl JobOutcome for Redriven {
             Self::NotDead(status) => {
                 (Outcome::NotDead, Entry::InStatus { job_id, status: status.as_str().to_owned() })
             }
+            Self::ParentReleased => (Outcome::ParentReleased, Entry::Name(job_id)),
+            Self::ParentCancelled => (Outcome::ParentCancelled, Entry::Name(job_id)),
             Self::Missing => (Outcome::Missing, Entry::Name(job_id)),
         }
     }
@@ -76,13 +82,17 @@ async fn move_jobs(
         .fetch_all(tx)
         .fault_point("redrive::move_jobs")
         .await?;
-    let outcome = |status: Option<String>, event_id: Option<String>| match (status, event_id) {
-        (_, Some(event_id)) => Redriven::Pending { event_id },
-        (None, _) => Redriven::Missing,
-        (Some(status), None) => match JobStatus::parse(&status) {
-            Some(status) if status != JobStatus::Dead => Redriven::NotDead(status),
-            _ => Redriven::Stale,
-        },
-    };
-    Ok(rows.into_iter().map(|row| (row.job_id, outcome(row.status, row.event_id))).collect())
+    let outcomes = rows.into_iter().map(|row| {
+        let outcome =
+            match (row.event_id, row.status.as_deref().map(JobStatus::parse), row.parent_is.as_deref()) {
+                (Some(event_id), ..) => Redriven::Pending { event_id },
+                (_, None, _) => Redriven::Missing,
+                (_, Some(Some(status)), _) if status != JobStatus::Dead => Redriven::NotDead(status),
+                (.., Some("cancelled")) => Redriven::ParentCancelled,
+                (.., Some(_)) => Redriven::ParentReleased,
+                (.., None) => Redriven::Stale,
+            };
+        (row.job_id, outcome)
+    });
+    Ok(outcomes.collect())
 }

@@ -1,11 +1,15 @@
 -- redrive::move_jobs
 --
--- The jobs are locked already. $1 job ids, $2 whether it is a dry run, $3 seconds between two messages.
+-- The jobs and their parents are locked already. $1 job ids, $2 whether it is a dry run, $3 seconds between two messages.
 with picked as materialized (
     select job.*, dead_reason = 'STALE' or dataset is not null and tailcar_outbox.tailcar_has_newer_window(job_id) as stale,
+           (select case when released_at is null then 'cancelled' else 'released' end
+              from tailcar_outbox.job_parent
+             where job_id = job.parent_id
+               and not exists (select from tailcar_outbox.job_waiting where job_id = job.parent_id)) as parent_is,
            (select sequence from tailcar_outbox.integration_event where event_id = job.job_id and job.destination like '%.fifo') as sequence
       from (select distinct unnest($1::text[])) as asked (id)
-     cross join lateral (select job_id, job_type, destination, dataset, status, dead_reason, finished_at, redrive_generation,
+     cross join lateral (select job_id, job_type, destination, dataset, status, dead_reason, finished_at, redrive_generation, parent_id,
                                 -- A job that was cancelled before its time is scheduled again.
                                 case when dead_reason = 'CANCELLED' then enqueued_at end as run_at
                            from tailcar_outbox.tailcar_job_detail
@@ -33,7 +37,7 @@ with picked as materialized (
                                        * (row_number() over (order by sequence, finished_at, job_id) - 1)) as send_at
       from picked
       left join queued using (destination)
-     where status = 'DEAD' and stale is not true
+     where status = 'DEAD' and stale is not true and parent_is is null
 ), redriven as materialized (
     select job_id, event_id,
            case when not $2 then tailcar_outbox.tailcar_revive(job_id, greatest(now(), run_at), greatest(send_at, run_at))::text end
@@ -41,9 +45,9 @@ with picked as materialized (
 ), marked as (
     update tailcar_outbox.job_death
        set dead_reason = 'STALE'
-     where job_id = any(array(select job_id from picked where stale and dead_reason <> 'STALE' and not $2))
+     where job_id = any(array(select job_id from picked where stale and dead_reason <> 'STALE' and parent_is is null and not $2))
 )
-select asked.job_id as "job_id!", picked.status as "status?", redriven.event_id as "event_id?"
+select asked.job_id as "job_id!", picked.status as "status?", redriven.event_id as "event_id?", picked.parent_is as "parent_is?"
   from unnest($1) as asked (job_id)
   left join picked using (job_id)
   left join redriven using (job_id)

@@ -193,17 +193,22 @@ fn rules_for_filter(filter: &RequestFilter, action: Action) -> [Rule; 3] {
     let describes_dead = filter.reason.is_some()
         || filter.cause.is_some()
         || filter.dead_at_least_seconds.or(filter.dead_at_most_seconds).is_some();
-    let is_waiting = |state| matches!(state, "scheduled" | "queued" | "retrying");
+    let is_waiting = |state| {
+        matches!(state, "scheduled" | "queued" | "retrying") || state == "waiting" && action == Action::Cancel
+    };
     [
         (
             !(is_for_waiting && describes_dead),
-            "this action's filter accepts only state, destination, job_type and group",
+            "this action's filter accepts only state, destination, job_type, group and parent",
         ),
         (
             filter.state.as_deref().is_none_or(|state| is_for_waiting && is_waiting(state)),
-            "state applies only to cancel and run_now, and must be scheduled, queued or retrying",
+            "state applies only to cancel and run_now, and must be scheduled, queued or retrying, or for cancel waiting",
         ),
-        (action != Action::Cancel || filter.state.is_some(), "cancel requires a state in its filter"),
+        (
+            action != Action::Cancel || filter.state.is_some() || filter.parent.is_some(),
+            "cancel requires a state or a parent in its filter",
+        ),
     ]
 }
 
@@ -214,6 +219,7 @@ impl From<RequestFilter> for Filter {
             reason: filter.reason,
             job_type: filter.job_type,
             group: filter.group,
+            parent: filter.parent,
             destination: filter.destination,
             cause: filter.cause,
             state: filter.state.as_deref().and_then(JobState::parse),

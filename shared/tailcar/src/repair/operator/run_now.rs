@@ -15,7 +15,7 @@ use crate::{Error, JobState};
 pub enum Waking {
     /// The job is due now, or would be if this were no dry run. It still has to wait if its destination is paused.
     Woken,
-    /// The job is running or finished.
+    /// The job is running or finished, or waits for its parts.
     NotWaiting(JobState),
     /// No job has this id.
     Missing,
@@ -28,6 +28,7 @@ impl JobOutcome for Waking {
         let job_id = job_id.to_owned();
         match self {
             Self::Woken => (Outcome::Woken, Entry::Name(job_id)),
+            Self::NotWaiting(JobState::Waiting) => (Outcome::WaitsForParts, Entry::Name(job_id)),
             Self::NotWaiting(state) => {
                 (Outcome::NotWaiting, Entry::InState { job_id, state: state.as_str().to_owned() })
             }
@@ -52,7 +53,7 @@ async fn wake(
         -- run_now::wake
         with picked as (
             select job_id, tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at) as state,
-                   finished_at is null and (lease_until is null or lease_until <= now()) as waits
+                   finished_at is null and status <> 'WAITING' and (lease_until is null or lease_until <= now()) as waits
               from tailcar_outbox.tailcar_job_detail
              where job_id = any($1)
         ), due as (

@@ -9,7 +9,7 @@ use sqlx::{PgConnection, PgExecutor};
 
 use super::key_order::add_predecessors;
 use super::order::{Action, JOBS_MAX, Order, Selection};
-use super::{copies, unrepeatable};
+use super::{copies, parents, unrepeatable};
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::JobId;
@@ -57,10 +57,11 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
             (filter.dead_jobs(&mut *tx, None, &skipped, *limit).await?, None)
         }
         Selection::Filter { filter, limit } => {
-            let mut ids = filter.waiting_jobs(tx, action == Action::RunNow, *limit).await?;
+            let mut ids = filter.unfinished_jobs(tx, action == Action::RunNow, *limit).await?;
             if action == Action::Cancel {
-                let room = *limit - i64::try_from(ids.len()).unwrap_or(*limit);
-                ids.extend(filter.unsent_events(tx, room).await?);
+                let room = |ids: &[String]| *limit - i64::try_from(ids.len()).unwrap_or(*limit);
+                ids.extend(filter.waiting_parents(tx, room(&ids)).await?);
+                ids.extend(filter.unsent_events(tx, room(&ids)).await?);
             }
             (ids, None)
         }
@@ -110,6 +111,7 @@ async fn lock(
     must_await_operator: bool,
     preview: Option<&Preview>,
 ) -> Result<Vec<String>, Error> {
+    parents::lock(tx, job_ids).await?;
     let lock = sqlx::query!(
         r#"
         -- select::lock

@@ -141,7 +141,12 @@ pub struct RequestFilter {
     pub job_type: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// Only for `cancel` and `run_now`: the state of the waiting jobs, which is `scheduled`, `queued` or `retrying`.
+    /// The id of the job whose parts are selected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "_pages", schema(value_type = Option<String>))]
+    pub parent: Option<JobId>,
+    /// Only for `cancel` and `run_now`: the state of the jobs, which is `scheduled`, `queued` or `retrying`. For `cancel` it may
+    /// also be `waiting`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -210,6 +215,12 @@ pub enum Outcome {
     NotDead,
     NotWaiting,
     NotPaused,
+    /// The job is a part, and stays dead because its parent has been released.
+    ParentReleased,
+    /// The job is a part, and is not redriven because its parent is cancelled.
+    ParentCancelled,
+    /// The job cannot run now, because it waits for its parts.
+    WaitsForParts,
     Missing,
     /// The job was left alone, because it has changed since the preview that this action confirms.
     Changed,

@@ -7,7 +7,7 @@ use super::{listing, result};
 use crate::api::format::{label, outcome, plural};
 use crate::api::page;
 use crate::api::page::address;
-use crate::api::pages::parts::{confirmation, job_link};
+use crate::api::pages::pieces::{confirmation, job_link};
 use crate::repair::operator::inspect::{beginning, indented};
 use crate::repair::operator::privileged::{Action, Report};
 

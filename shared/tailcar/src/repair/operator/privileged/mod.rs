@@ -13,7 +13,7 @@ use tracing::info;
 
 pub use self::permission::Permission;
 pub use self::wire::{Action, Report, Request};
-use super::{BadRequest, Error, copies};
+use super::{BadRequest, Error, copies, parents};
 use crate::fault::FaultPoint;
 use crate::job::JobId;
 
@@ -41,7 +41,7 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: &Request) 
     let Recorded { action_id, result, facts } = recorded.map_err(refusal)?;
     if !dry_run {
         // Start the relay, which sends jobs' messages, in case it runs only on demand. A copy is a new job, and deleting a dead
-        // job may have freed the later jobs of a group that runs in order.
+        // job may have freed its parent, or the later jobs of a group that runs in order.
         crate::wake().await;
     }
     info!(action.id = action_id, dry_run, who, "{} ordered", action.as_str());
@@ -52,6 +52,10 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: &Request) 
     if dry_run && action == Action::Copy {
         let earlier = copies::notes(db, report.done(), "Another copy would repeat the job's work.").await?;
         report.notes.extend(earlier);
+    } else if dry_run {
+        let doomed: Vec<_> = report.done().iter().map(String::as_str).collect();
+        let released = parents::about_release(db, &doomed).await?;
+        report.notes.extend(released);
     }
     Ok(report)
 }

@@ -18,7 +18,10 @@ const ADVICE: [(&str, &str); 6] = [
         "changed",
         "A job that was redriven or enqueued again after the preview, or whose type has moved, needs a new preview.",
     ),
-    ("not_copyable", "An integration event or a smoke test job cannot be copied."),
+    (
+        "not_copyable",
+        "An integration event, a smoke test job, or a parent that has not been released cannot be copied.",
+    ),
     ("stale", "The job's window has been corrected, so a copy would never run."),
 ];
 
@@ -88,5 +91,14 @@ fn of_copy(facts: &Value, has_payload: bool) -> Vec<String> {
     let latest = (facts["is_latest_only"] == true)
         .then_some("Only the latest job in its group runs, and the copy counts as the oldest, so any other waiting job replaces \
                     it.");
-    [Some(effect.as_str()), original, order, latest].into_iter().flatten().map(str::to_owned).collect()
+    let part = facts["replaces_part_of"].as_str().map(|parent| {
+        format!(
+            "The copy replaces the original as a part of job {parent:.12}, which waits for the copy instead."
+        )
+    });
+    [Some(effect.as_str()), part.as_deref(), original, order, latest]
+        .into_iter()
+        .flatten()
+        .map(str::to_owned)
+        .collect()
 }

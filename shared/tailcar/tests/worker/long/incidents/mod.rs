@@ -8,6 +8,7 @@ mod dead_jobs;
 mod destinations;
 mod housekeeping;
 mod job_types;
+mod parts;
 mod schedules;
 mod setbacks;
 mod workers;

@@ -58,7 +58,7 @@ pub fn badge(job: &ListedJob) -> Markup {
         JobState::Retrying => ("warn", state),
         JobState::Running if job.lease_ended => ("warn", "lease ended"),
         JobState::Running => ("info", state),
-        JobState::Scheduled => ("other", state),
+        JobState::Scheduled | JobState::Waiting => ("other", state),
         JobState::Succeeded => ("good", state),
         JobState::Queued | JobState::Cancelled => ("quiet", state),
     };
@@ -106,6 +106,8 @@ pub fn job_table<'a>(jobs: impl IntoIterator<Item = &'a ListedJob>, now: DateTim
             JobState::Retrying if job.snoozed => "due",
             JobState::Retrying if job.at < now => "retry due",
             JobState::Retrying => "retry",
+            JobState::Waiting if job.at > now => "due",
+            JobState::Waiting => "enqueued",
             JobState::Dead => "died",
             JobState::Succeeded | JobState::Cancelled => "ended",
         };
@@ -128,7 +130,7 @@ pub fn actions_for(state: JobState) -> &'static [&'static str] {
     match state {
         JobState::Dead => &["redrive", "dismiss"],
         JobState::Scheduled | JobState::Queued | JobState::Retrying => &["run_now", "cancel"],
-        JobState::Running => &["cancel"],
+        JobState::Running | JobState::Waiting => &["cancel"],
         JobState::Succeeded | JobState::Cancelled => &[],
     }
 }

@@ -1,0 +1,104 @@
+//! Parents that do not run, and parts that have died.
+
+use super::*;
+
+const IS_DEAD: &str = "status = 'DEAD'";
+
+#[derive(Serialize, Deserialize)]
+struct Import {}
+
+impl Payload for Import {
+    const TYPE: JobType = JobType::new("import");
+}
+
+fn imports() -> Pipeline {
+    Pipeline::new().external(async |_: Job<Import>| anyhow::Ok(()))
+}
+
+/// Starts a worker that runs the parent and its parts. Unless it `is_fixed`, each part dies.
+fn release(db: &PgPool, is_fixed: bool) -> Worker {
+    let call = async move |_: Job<Call>| {
+        if is_fixed { Ok(()) } else { Err(Failure::permanent("BAD_ROW", "no such country")) }
+    };
+    Worker::new(pool(db, 4), move || imports().external(call))
+}
+
+async fn enqueue(db: &PgPool, dead_parts: &str) {
+    let parts = json!([{ "job_type": "call", "destination": "calls", "max_attempts": 1 }]);
+    execute(
+        db,
+        &format!(
+            "select tailcar_enqueue_parent('import', '{{}}', 'contacts.csv', '{parts}', '{dead_parts}')"
+        ),
+    )
+    .await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn parent_that_a_dead_part_holds_runs_after_either_remedy(db: PgPool) {
+    for remedy in ["redrive", "dismiss"] {
+        execute(&db, "delete from job").await;
+        let worker = Running::spawn(release(&db, false));
+        enqueue(&db, "hold").await;
+        until_true(&db, &format!("select bool_or({IS_DEAD}) from jobs")).await;
+
+        let problem =
+            problems(&db).await.into_iter().find(|problem| !problem.starts_with("dead_jobs")).unwrap();
+
+        assert!(
+            problem.contains("\"contacts.csv\" is waiting for its parts: 0 of 1 done, 1 dead (BAD_ROW)"),
+            "{problem}"
+        );
+        let parent = text(&db, "select job_id from job_waiting").await;
+        assert_eq!(
+            printed(&problem),
+            format!("tailcar redrive --parent {parent:.12} --reason BAD_ROW --all")
+        );
+        let worker = deploy(worker, release(&db, true)).await;
+        let preview =
+            post(&db, json!({ "action": remedy, "filter": { "parent": parent, "reason": "BAD_ROW" } })).await;
+        post(&db, json!({ "action": remedy, "preview": preview["action_id"], "why": "the advice says so" }))
+            .await;
+        until_true(&db, &format!("{ALL_DONE} where job_type = 'import'")).await;
+        expect_cure(&db, "held_parent", &problem).await;
+        worker.stop().await;
+    }
+}
+
+#[testkit::test(OwnSchema)]
+async fn parent_whose_destination_nobody_runs_is_released_once_a_worker_does(db: PgPool) {
+    let calls = Running::spawn(Service::quick().worker(&db));
+    enqueue(&db, "hold").await;
+    until_true(&db, &format!("{ALL_DONE} where job_type = 'call'")).await;
+    assert_healthy(&db).await;
+
+    execute(&db, "update job_part_note set noted_at = noted_at - interval '6 min'").await;
+
+    let problem = expect_problem(
+        &db,
+        &["Nothing has released the import job", "1 of 1 done", "A worker that runs import"],
+    )
+    .await;
+    let worker = Running::spawn(Worker::new(pool(&db, 4), imports));
+    until_true(&db, ALL_DONE).await;
+    expect_cure(&db, "unreleased_parent", &problem).await;
+    worker.stop().await;
+    calls.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn dead_part_of_a_parent_that_has_run_is_copied_and_not_redriven(db: PgPool) {
+    let worker = Running::spawn(release(&db, false));
+    enqueue(&db, "count").await;
+    until_true(&db, &format!("{ALL_DONE} where job_type = 'import'")).await;
+
+    let problem =
+        expect_problem(&db, &["cannot be redriven", "fix the cause and copy it. Then dismiss it"]).await;
+
+    let worker = deploy(worker, release(&db, true)).await;
+    act(&db, "copy", IS_DEAD).await;
+    act(&db, "dismiss", IS_DEAD).await;
+    until_true(&db, "select count(*) = 2 from job_success").await;
+    expect_cure(&db, "dead_jobs", &problem).await;
+    worker.stop().await;
+}
