@@ -139,7 +139,8 @@ pub(super) fn unfinished(claim: &Claim, error: sqlx::Error) -> Unfinished {
     }
 }
 
-/// Completes jobs that write no rows and have no output, and returns an outcome for each. A locked job is skipped, so that it delays no other.
+/// Completes jobs that write no rows and have no output, and returns an outcome for each. A locked job is skipped, so that
+/// it delays no other.
 pub async fn complete_unlocked(db: impl PgExecutor<'_>, claims: &[&Claim]) -> Result<Vec<Completion>, Error> {
     let guards = Guards::of(claims);
     let left = sqlx::query!(

@@ -1,4 +1,4 @@
-//! The manual's recipe for a long job that resumes after a deploy. docs/jobs/handlers.md quotes `render`.
+//! A handler that stops at a shutdown loses no attempt. The manual of 0.1.6 quotes `render`, which steps have since replaced.
 
 use super::fixtures::*;
 
