@@ -15,7 +15,8 @@ pytestmark = pytest.mark.usefixtures("persistent")
 
 LATE = "insert into effect (job_id) values ('late')"
 COUNT_LATE = "select count(*) from effect where job_id = 'late'"
-IS_SLEEPING = "select exists (select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep')"
+IS_SLEEPING = """select exists (select from pg_stat_activity
+                                where datname = current_database() and wait_event = 'PgSleep' and query !~ 'await_work')"""
 
 with_psycopg = pytest.mark.skipif(LIBPQ != "psycopg", reason="for psycopg 3")
 with_psycopg2 = pytest.mark.skipif(LIBPQ != "psycopg2", reason="for LIBPQ=psycopg2")

@@ -192,7 +192,8 @@ def test_sigterm_for_all_processes_lets_jobs_finish_and_releases_the_rest_withou
 @also_preloaded
 def test_no_process_and_no_statement_outlives_a_killed_worker(site, outbox):
     jobs = [site.add(f"{SPAWN}; note('in C'); {HANG_IN_C}"), site.add("db.execute('select pg_sleep(600)')")]
-    sleeping = "select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'"
+    sleeping = """select count(*) from pg_stat_activity
+                   where datname = current_database() and wait_event = 'PgSleep' and query !~ 'await_work'"""
     worker = site.start("--lease=2", processes=2)
     until(lambda: site.noted("in C") and outbox.value(sleeping))
     family = worker.children(recursive=True)

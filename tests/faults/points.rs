@@ -28,7 +28,8 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 49] = [
+const NOT_PASSED: [(&str, &str); 50] = [
+    ("poller::long_poll.", "only reads"),
     ("status::read.", "only reads"),
     ("parents::about_", "only reads, for a preview"),
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),

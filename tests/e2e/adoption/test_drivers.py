@@ -59,7 +59,7 @@ end $$;
 create trigger "before" after insert on tailcar_outbox.job_success for each row execute function wait_at_gate();
 create constraint trigger during after update on account initially deferred for each row execute function wait_at_gate();
 """
-AT_GATE = "select exists (select from pg_stat_activity where wait_event = 'PgSleep')"
+AT_GATE = "select exists (select from pg_stat_activity where wait_event = 'PgSleep' and query !~ 'await_work')"
 DONE = "select status = 'SUCCEEDED' from tailcar_outbox.jobs"
 MIGRATORS = {
     "Alembic": f"""{ENGINE}

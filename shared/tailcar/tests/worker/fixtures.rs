@@ -184,10 +184,11 @@ pub async fn until_true(db: &PgPool, query: &str) {
     until(async || text(db, query).await == "true").await;
 }
 
-/// The query whether so many statements are in `pg_sleep`.
+/// The query whether so many statements are in `pg_sleep`, apart from a worker's long poll.
 pub fn sleepers(count: u32) -> String {
     format!(
-        "select count(*) = {count} from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'"
+        "select count(*) = {count} from pg_stat_activity
+          where datname = current_database() and wait_event = 'PgSleep' and query !~ 'await_work'"
     )
 }
 

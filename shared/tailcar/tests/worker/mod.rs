@@ -6,6 +6,7 @@ pub mod fixtures;
 mod hook;
 mod large_payloads;
 mod log;
+mod long_poll;
 mod masking;
 mod migrating;
 mod receiving;

@@ -1,5 +1,7 @@
 //! Polls all of a worker's idle destinations with one statement, and wakes those that have work.
 //!
+//! For a minute after a job, that statement is a *long poll*: it waits in the database until a job is committed.
+//!
 //! Some polls include a *rescan*, which searches for events that were committed late: see [`crate::relay::rescans`].
 //!
 //! The poller takes no jobs itself: it only wakes destinations and moves their cursors back. If its statement fails, it does both
@@ -14,8 +16,10 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::database::bounded_pool::BoundedPool;
+use crate::fault::FaultPoint;
 use crate::job::hint;
-use crate::relay::rescans::{Reader, Rescan, Rescans};
+use crate::job::values::interval;
+use crate::relay::rescans::{RECENT, Reader, Rescan, Rescans};
 use crate::worker::status::Status;
 
 /// The pause before the first poll after this process has enqueued a job. The enqueuing transaction has yet to commit, so that
@@ -23,8 +27,8 @@ use crate::worker::status::Status;
 const HINTED: Duration = Duration::from_millis(1);
 /// The pause before the first poll after a destination has taken or finished a job.
 const ACTIVE: Duration = Duration::from_millis(10);
-/// The pause between the polls of a single worker that has had a job within [`WARM_FOR`]. A job that another process has enqueued
-/// waits half as long on average.
+/// How long a long poll waits, in a worker that has had a job within [`WARM_FOR`]. A destination that becomes idle meanwhile joins
+/// only the next one. A single worker that cannot wait in the database pauses this long between its polls instead.
 const WARM: Duration = Duration::from_millis(40);
 const WARM_FOR: Duration = Duration::from_mins(1);
 /// The pause between two rescans, which search for events that were committed late. Slow rescans get a longer pause. Each rescan
@@ -82,23 +86,32 @@ impl Poller {
 
     /// Polls within milliseconds after this process has run or enqueued a job, since more work is likely then. The pause doubles
     /// after each poll, up to [`longest_pause`]. Once that is [`IDLE`], this loop rests, and leaves the polling to `rescan` and
-    /// `poll_between_rescans`.
+    /// `poll_between_rescans`. A long poll needs no pause after it.
     async fn poll_after_activity(&self, db: &BoundedPool, status: &Status) -> Infallible {
         let mut hints = hint::subscribe();
         let (mut pause, mut poll_at, mut active_at) = (IDLE, Instant::now() + IDLE, None);
+        let mut is_watching = false;
         loop {
             let was_resting = pause == IDLE;
             tokio::select! {
                 () = sleep_until(poll_at), if !was_resting => {
-                    let has_woken = self.poll(db, None).await;
-                    let longest = longest_pause(active_at.as_ref().map(Instant::elapsed), status.fleet_size());
-                    pause = (pause * 2).clamp(if has_woken { ACTIVE } else { HINTED }, longest);
+                    let since_job = active_at.as_ref().map(Instant::elapsed);
+                    // A long poll must leave a connection for claiming and completing jobs.
+                    let may_wait = since_job.is_some_and(|since| since < WARM_FOR) && db.free() > 1;
+                    let has_woken;
+                    (has_woken, is_watching) = if may_wait { self.long_poll(db).await } else { (self.poll(db, None).await, false) };
+                    pause = match (has_woken, is_watching) {
+                        (false, true) => Duration::ZERO,
+                        _ => (pause * 2).clamp(if has_woken { ACTIVE } else { HINTED }, longest_pause(since_job, status.fleet_size())),
+                    };
                     poll_at = Instant::now() + pause;
                 }
-                () = self.activity.notified() => (pause, active_at) = (pause.min(ACTIVE), Some(Instant::now())),
+                () = self.activity.notified() => {
+                    (pause, active_at) = (pause.min(if is_watching { HINTED } else { ACTIVE }), Some(Instant::now()));
+                }
                 hint = hints.recv() => {
                     if hint.map_or(true, |destination| self.idle.borrow().contains(&*destination)) {
-                        pause = HINTED;
+                        pause = pause.min(HINTED);
                     }
                 }
             }
@@ -135,7 +148,7 @@ impl Poller {
 
     /// Polls the idle destinations, and wakes those that have work. Returns whether any has.
     async fn poll(&self, db: &BoundedPool, rescan: Option<Rescan>) -> bool {
-        let idle: Vec<_> = self.idle.borrow().iter().map(|name| (*name).to_owned()).collect();
+        let idle = self.idle_names();
         if idle.is_empty() && (rescan.is_none() || self.rescans.is_empty()) {
             return false;
         }
@@ -151,7 +164,40 @@ impl Poller {
         if polled.is_err() && rescan.is_some() {
             self.rescans.rewind_all();
         }
-        let due = polled.map_or(idle, |polled| polled.due);
+        self.wake(&polled.map_or(idle, |polled| polled.due))
+    }
+
+    /// Like [`poll`](Self::poll), but waits in the database for up to [`WARM`]. The second result is false if it could not, as when
+    /// another worker is waiting for the same destinations.
+    async fn long_poll(&self, db: &BoundedPool) -> (bool, bool) {
+        let idle = self.idle_names();
+        if idle.is_empty() {
+            return (false, false);
+        }
+        let poll = async |db: &mut PgConnection| {
+            let poll = sqlx::query!(
+                r#"
+                -- poller::long_poll
+                select due, is_watching as "is_watching!" from tailcar_outbox.tailcar_await_work($1, $2, $3)
+                "#,
+                &idle,
+                interval(RECENT),
+                interval(WARM),
+            );
+            Ok(poll.fetch_one(db).fault_point("poller::long_poll").await?)
+        };
+        match db.run(poll).await {
+            Ok(polled) => (self.wake(&polled.due.unwrap_or_default()), polled.is_watching),
+            Err(_) => (self.wake(&idle), false),
+        }
+    }
+
+    fn idle_names(&self) -> Vec<String> {
+        self.idle.borrow().iter().map(|name| (*name).to_owned()).collect()
+    }
+
+    /// Returns whether there is any destination to wake.
+    fn wake(&self, due: &[String]) -> bool {
         self.idle.send_if_modified(|idle| {
             idle.retain(|name| due.iter().all(|due| due != name));
             !due.is_empty()
