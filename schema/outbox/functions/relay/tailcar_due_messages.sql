@@ -18,7 +18,13 @@ begin
     select *
       from tailcar_messages
      where destination = queue collate "C" and is_unsent and send_at <= now() and (send_at, sequence) > (after_time, after_sequence)
-       and case when held_until > now() then false when may_be_locked then not tailcar_is_locked(id) else true end
+       and case when held_until > now() then false
+                -- The lock may be that of a claim which has committed since this statement began. Locking reads the row as it is now.
+                when may_be_locked then exists (select from outbox
+                                                 where job_id = id and sent_at is null and (lease_until > now()) is not true
+                                                   for no key update skip locked)
+                else true
+           end
        and not exists (select from lane where destination = queue collate "C" and paused_until > now())
      order by send_at, sequence
      limit most;
