@@ -15,6 +15,8 @@ use crate::job::values::{milliseconds, unsigned};
 
 /// How often [`admit`] is called for a destination that uses neither job groups nor limits, to notice when it begins to.
 const UNUSED_SPACING: Duration = Duration::from_secs(1);
+/// The same while a job of the destination waits for its parts. The poll reports their notes once these are as old.
+const PARENTS_SPACING: Duration = Duration::from_millis(100);
 /// A destination counts as using job groups or limits for this long after [`admit`] last reported that it does.
 const USE_LASTS: Duration = Duration::from_secs(10);
 
@@ -31,16 +33,18 @@ pub struct Admission {
     pub has_rate: bool,
     /// Whether the destination has a concurrency or rate limit, or a group of jobs that has changed and must be evaluated.
     pub is_used: bool,
+    /// Whether a job of the destination waits for its parts.
+    pub has_parents: bool,
 }
 
-/// Makes a bounded number of `destination`'s waiting jobs due, as far as its concurrency and rate limits allow. If several
-/// calls overlap, only one of them does anything.
+/// Makes a bounded number of `destination`'s waiting jobs due, as far as its concurrency and rate limits allow, and releases the
+/// parents whose parts have ended. If several calls overlap, only one of them does anything.
 pub async fn admit(db: impl PgExecutor<'_>, destination: &str) -> Result<Admission, Error> {
     let row = sqlx::query!(
         r#"
         -- admission::admit
         select admitted as "admitted!", ceil(extract(epoch from wait) * 1000)::bigint as wait_ms, may_send as "may_send!",
-               has_rate as "has_rate!", is_used as "is_used!"
+               has_rate as "has_rate!", is_used as "is_used!", has_parents as "has_parents!"
           from tailcar_outbox.tailcar_admit($1)
         "#,
         destination,
@@ -54,6 +58,7 @@ pub async fn admit(db: impl PgExecutor<'_>, destination: &str) -> Result<Admissi
         may_send: row.may_send,
         has_rate: row.has_rate,
         is_used: row.is_used,
+        has_parents: row.has_parents,
     })
 }
 
@@ -70,7 +75,7 @@ pub async fn hold_back(db: impl PgExecutor<'_>, event_ids: &[&str]) -> Result<Ve
     Ok(held.fetch_one(db).fault_point("admission::hold_back").await?)
 }
 
-/// Admits the jobs that wait for a concurrency or rate limit in destinations that are not `configured`. Their events then
+/// Admits the jobs that wait for a limit or for their parts in destinations that are not `configured`. Their events then
 /// become due, and are made DEAD like any other event that no relay can send. Otherwise these jobs would wait for ever. The
 /// destinations of workers are left to them.
 pub async fn admit_unroutable(db: impl PgExecutor<'_>, configured: &[String]) -> Result<(), Error> {
@@ -86,7 +91,7 @@ pub async fn admit_unroutable(db: impl PgExecutor<'_>, configured: &[String]) ->
         )
         select count(admitted)
           from (select destination
-                  from named
+                  from (table named union select destination from tailcar_outbox.job_part_note) as pending
                  where destination <> all($1::text[] || array(select destination from tailcar_outbox.tailcar_worker_destination))
                    and destination is not null
                  limit 100) as unknown
@@ -109,6 +114,7 @@ pub(crate) struct Gate {
     /// When [`admit`] has to be called again, even if no job changes.
     due_at: Option<Instant>,
     has_rate: bool,
+    has_parents: bool,
 }
 
 impl Gate {
@@ -125,13 +131,15 @@ impl Gate {
             used_at: admission.is_used.then_some(now).or(self.used_at),
             due_at: admission.wait.and_then(|wait| now.checked_add(wait)),
             has_rate: admission.has_rate,
+            has_parents: admission.has_parents,
         };
         Ok(admission.may_send)
     }
 
     /// Whether a recent call of [`admit`] has shown that the destination uses no limits.
     pub fn is_known_open(&self) -> bool {
-        self.asked_at.is_some_and(|at| at.elapsed() < UNUSED_SPACING) && !self.is_used() && !self.has_work()
+        let spacing = if self.has_parents { PARENTS_SPACING } else { UNUSED_SPACING };
+        self.asked_at.is_some_and(|at| at.elapsed() < spacing) && !self.is_used() && !self.has_work()
     }
 
     /// Removes from `events` those that the destination's rate limit holds back.

@@ -28,6 +28,7 @@ struct State {
 pub(super) struct SoloProcesses {
     /// The types whose jobs need such a process.
     pub job_types: BTreeSet<String>,
+    pub count: usize,
     pub free: Semaphore,
 }
 
@@ -49,7 +50,7 @@ impl Capacity {
     /// Has the worker claim a job of one of `job_types` only when one of `count` further processes is free for it.
     #[must_use]
     pub fn with_solo_processes(self, count: usize, job_types: impl Iterator<Item = String>) -> Self {
-        let solo = SoloProcesses { job_types: job_types.collect(), free: Semaphore::new(count) };
+        let solo = SoloProcesses { job_types: job_types.collect(), count, free: Semaphore::new(count) };
         self.0.send_modify(|state| state.solo = Some(Arc::new(solo)));
         self
     }
@@ -83,8 +84,11 @@ impl Capacity {
         self.0.borrow().trouble.clone()
     }
 
-    pub(super) fn register(&self, destination: &'static str) {
-        self.0.send_modify(|state| state.processes.usage_mut(destination).held = 0);
+    pub(super) fn register(&self, destination: &'static str, reserved: usize) {
+        self.0.send_modify(|state| {
+            let usage = state.processes.usage_mut(destination);
+            (usage.held, usage.reserved) = (0, reserved);
+        });
     }
 
     /// Returns whether a destination should wait for messages or reserve child processes. Its jobs use `occupied` processes, and
@@ -148,8 +152,8 @@ mod tests {
     #[test]
     fn destination_polls_for_a_process_that_it_could_get_and_is_told_when_it_is_next() {
         let capacity = Capacity::default();
-        capacity.register("a");
-        capacity.register("b");
+        capacity.register("a", 0);
+        capacity.register("b", 0);
         let mut processes: Vec<_> = (0..5).map(|_| capacity.add()).collect();
         assert_eq!((capacity.reserve("a", 0, 9), capacity.reserve("b", 0, 9)), (4, 1));
         assert_eq!(

@@ -88,12 +88,12 @@ impl Destination {
         let (reporter, reports) = mpsc::unbounded_channel();
         worker.status.update(router.destination, |_| {});
         if let Some(capacity) = &worker.status.capacity {
-            capacity.register(router.destination);
+            capacity.register(router.destination, router.reserved);
         }
         let processes = worker.status.capacity.as_ref().map_or(usize::MAX, Capacity::size);
         let name = router.destination;
         let prefetch =
-            router.has_only_transactions().then(|| Prefetch::new(worker.transactions.permits.share_max()));
+            router.has_only_transactions().then(|| Prefetch::new(worker.transactions.permits.share_max(router.destination)));
         let runner = Arc::new(Runner::new(worker, router, concurrency.min(processes)));
         if runner.claims.depend_on_type() {
             source.leave_jobs_unclaimed();

@@ -13,6 +13,7 @@ use tracing::warn;
 
 use super::context::Context;
 use super::destination::Destination;
+use super::fair_share::check_reserved;
 use super::leases::renewer::Renewer;
 use super::leases::{Heartbeat, Leases, Server};
 use super::options::{Options, artifact_bucket};
@@ -28,6 +29,7 @@ use crate::database::{migrate, roles, runner};
 use crate::fault::FaultPoint;
 use crate::handler::Start;
 use crate::job::error::{is_denied, is_read_only};
+use crate::pipeline::router::Router;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
 use crate::relay::lease;
@@ -97,8 +99,10 @@ pub(super) async fn start(
         routed.push(router?);
     }
     let writers = routed.iter().filter(|router| router.has_transactions());
-    let writers: Vec<_> = writers.map(|router| router.destination).collect();
-    let permits = Permits::new(usize::try_from(connections / 2)?, &names, &writers);
+    let writers: Vec<_> = writers.map(|router| (router.destination, router.reserved)).collect();
+    let permits = usize::try_from(connections / 2)?;
+    check_reservations(&routed, permits, status)?;
+    let permits = Permits::new(permits, &names, &writers);
     let (statements, upkeep_pool) = own_connections(db, !writers.is_empty())?;
     let leases = Leases::new(options.lease, server);
     let context = Arc::new(Context::new(
@@ -140,6 +144,23 @@ pub(super) async fn start(
     };
     let background = join(pipeline.build_on_demand(start), sending.map(|()| drop(is_sending)));
     Ok((started, Box::pin(background.map(|(never, ())| never))))
+}
+
+/// Checks that what the pipeline has reserved leaves each destination a connection for its transactions, and a process.
+fn check_reservations(routed: &[Router], permits: usize, status: &Status) -> Result<(), String> {
+    let check = |total, units, is_user: &dyn Fn(&Router) -> bool| {
+        let reserved: Vec<_> =
+            routed.iter().filter(|router| is_user(router)).map(|router| router.reserved).collect();
+        check_reserved(total, units, &reserved)
+    };
+    check(permits, "connections for transactions (half of max_connections)", &Router::has_transactions)?;
+    let Some(capacity) = &status.capacity else { return Ok(()) };
+    check(capacity.size(), "processes or threads", &|_| true)?;
+    capacity.solo_processes().map_or(Ok(()), |solo| {
+        check(solo.count, "processes for transactions", &|router| {
+            solo.job_types.iter().any(|name| router.declares(name))
+        })
+    })
 }
 
 /// Returns two shares of the pool: the connections for the worker's own statements, and those among them that background

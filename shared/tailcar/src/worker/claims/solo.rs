@@ -20,6 +20,8 @@ pub(super) const POSTPONEMENT: Duration = Duration::from_secs(2);
 
 pub(super) struct SoloQueue {
     processes: Arc<SoloProcesses>,
+    /// The processes that the pipeline has reserved for this destination. They are missing from the shared ones.
+    reserved: Semaphore,
     /// A quarter of the destination's slots may wait for longer, so that a process that becomes free finds its next job here.
     long_waits: Semaphore,
 }
@@ -30,9 +32,12 @@ impl SoloQueue {
         let processes = worker.status.capacity.as_ref()?.solo_processes()?;
         let own_types = processes.job_types.iter().filter(|job_type| router.declares(job_type)).count();
         // A destination that has the processes to itself, with one for each of its slots, can claim in the usual and faster way.
-        let never_waits =
-            own_types == processes.job_types.len() && slots <= processes.free.available_permits();
-        (own_types > 0 && !never_waits).then(|| Self { processes, long_waits: Semaphore::new(slots / 4) })
+        let never_waits = own_types == processes.job_types.len() && slots <= processes.count;
+        (own_types > 0 && !never_waits).then(|| Self {
+            reserved: Semaphore::new(processes.free.forget_permits(router.reserved)),
+            processes,
+            long_waits: Semaphore::new(slots / 4),
+        })
     }
 
     pub fn is_for(&self, job_type: &str) -> bool {
@@ -48,6 +53,7 @@ impl SoloQueue {
         };
         tokio::select! {
             biased;
+            process = self.reserved.acquire() => process.ok(),
             process = self.processes.free.acquire() => process.ok(),
             () = patience => None,
         }

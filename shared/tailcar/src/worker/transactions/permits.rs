@@ -18,20 +18,21 @@ pub(in crate::worker) struct Permits {
 }
 
 impl Permits {
-    /// Creates `count` permits. `writers` are those of the `destinations` that have handlers with a transaction.
-    pub fn new(count: usize, destinations: &[&'static str], writers: &[&'static str]) -> Self {
+    /// Creates `count` permits. `writers` are those of the `destinations` that have handlers with a transaction, each with
+    /// the number of permits that it has reserved.
+    pub fn new(count: usize, destinations: &[&'static str], writers: &[(&'static str, usize)]) -> Self {
         let mut share = FairShare::default();
         share.total = count;
-        for writer in writers {
-            share.usage_mut(writer);
+        for (writer, reserved) in writers {
+            share.usage_mut(writer).reserved = *reserved;
         }
         let queues = destinations.iter().map(|name| (*name, Mutex::new(()))).collect();
         Self { queues, share: watch::Sender::new(share) }
     }
 
-    /// The most permits that one destination can hold.
-    pub fn share_max(&self) -> usize {
-        self.share.borrow().share_max()
+    /// The most permits that `destination` can hold.
+    pub fn share_max(&self, destination: &str) -> usize {
+        self.share.borrow().share_max(destination)
     }
 
     pub async fn take(&self, destination: &'static str) -> Permit {
@@ -90,7 +91,7 @@ mod tests {
 
     #[test]
     fn job_counts_as_waiting_until_it_gets_a_permit_or_gives_up() {
-        let permits = Permits::new(1, &["a"], &["a"]);
+        let permits = Permits::new(1, &["a"], &[("a", 0)]);
         let held = permits.take("a").now_or_never().unwrap();
         assert!(permits.take("a").now_or_never().is_none() && !permits.has_waiters("a"));
         let mut next = permits.take("a").boxed();

@@ -44,6 +44,36 @@ async fn stuck_transactions_leave_a_place_to_another_destination_and_their_backl
 }
 
 #[testkit::test(OwnSchema)]
+async fn urgent_job_runs_on_its_reserved_connection_while_slow_destinations_hold_all_others(db: PgPool) {
+    add(&db, Call {}, 4).await;
+    add(&db, Poison {}, 4).await;
+    let service = Service::silent();
+    let jobs = || {
+        let (first, second) = (Arc::clone(&service), Arc::clone(&service));
+        || {
+            Pipeline::new()
+                .transaction(async move |_: &mut PgConnection, _: Job<Call>| first.call().await)
+                .transaction(async move |_: &mut PgConnection, _: Job<Poison>| second.call().await)
+                .transaction(async |_: &mut PgConnection, _: Job<Once>| anyhow::Ok(()))
+                .reserve("once", 1)
+        }
+    };
+    let refused = Worker::new(pool(&db, 3), jobs()).run_until(pending::<()>()).await.unwrap_err();
+    assert!(format!("{:#}", anyhow::Error::from(refused)).contains("need 2 connections for transactions"));
+    let worker = Running::spawn(Worker::new(pool(&db, 4), jobs()));
+    service.until_called(1).await;
+    sleep(LEASE).await;
+
+    add(&db, Once {}, 1).await;
+
+    until_true(&db, "select status = 'SUCCEEDED' from jobs where job_type = 'once'").await;
+    assert_eq!(service.calls(), 1);
+    service.answer();
+    until_true(&db, ALL_DONE).await;
+    worker.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
 async fn job_that_kills_its_worker_costs_each_other_two_attempts_at_most_and_is_named(db: PgPool) {
     add(&db, Call {}, 3).await;
     add(&db, Poison {}, 1).await;
