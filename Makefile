@@ -222,6 +222,10 @@ bench-growth: ## Time receiving, and then pages, repair, retention and gauges wi
 bench-schedules: ## Time a worker with 100,000 stored schedules that are due at once, beside other jobs
 	$(TOOL) run -- cargo bench --profile dev --bench schedules
 
+.PHONY: bench-parts
+bench-parts: ## Compare parts and steps with ordinary jobs in a worker, with up to 100,000 parts of one parent
+	$(TOOL) run -- cargo bench --bench parts
+
 .PHONY: measure-functions
 measure-functions: ## Measure the size, start-up time and memory of each built function (BUILT=folder)
 	$(TOOL) bootstraps $(or $(BUILT),.aws-sam/build)

@@ -61,7 +61,7 @@ begin
         if asked.difference is not null and parent is not null and asked.ignore_conflict is not true then
             perform tailcar_enqueue_conflict(
                 format('the part %s with the key %s', to_json(asked.job_type), to_json(left(coalesce(asked.key, asked.id), 200))),
-                asked.difference);
+                asked.difference, asked.id);
         end if;
 
         if asked.outcome = 'CREATED' and asked.parts is not null then

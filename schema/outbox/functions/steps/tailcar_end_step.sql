@@ -10,6 +10,8 @@ AS $function$
 #variable_conflict use_column
 declare
     moment constant timestamptz := clock_timestamp();
+    -- Without this, the relay would often send a message just before the host's next claim.
+    grace  constant interval := '100 ms';
     ended  record;
 begin
     if done < 0 or total < 0 or done is null and total is not null then
@@ -23,7 +25,7 @@ begin
            (last_ending, last_error, unrunnable_count, unrunnable_since) = (null, null, null, null),
            (sent_at, hidden_until, send_round, send_failures, send_error) = (null, null, send_round + 1, 0, null),
            (is_parked, send_at, turn_group) = (
-               select parks, case when not parks then moment end,
+               select parks, case when parks then null when is_taken then moment else moment + grace end,
                       coalesce(turn_group, case when not parks then null when is_failure_job then '' else tailcar_no_group() end)
                  from (select exists (select from tailcar_limit
                                        where destination = outbox.destination and coalesce(rate, group_rate) is not null)) as rule (parks))

@@ -106,9 +106,10 @@ impl Outbox {
         self.execute(&format!("delete from job where job_id = (select {})", id(key))).await;
     }
 
-    /// Starts the job, and commits a step.
+    /// Starts the job, commits a step, and waits until its next message is due.
     pub async fn step(&self, key: &str, checkpoint: u32) {
         try_step(&self.db, &self.start(key).await, json!({"checkpoint": checkpoint})).await.unwrap();
+        self.until("select not exists (select from outbox where send_at > now())").await;
     }
 
     pub async fn assert_consistent(&self) {

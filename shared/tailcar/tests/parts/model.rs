@@ -120,7 +120,7 @@ async fn make_move(outbox: &Outbox, model: &mut Model, job: usize, choice: u32) 
             model.0[job].state = State::Dead;
         }
         6 if state == State::Queued => {
-            outbox.step(&key, 0).await;
+            try_step(&outbox.db, &outbox.start(&key).await, json!({"checkpoint": 0})).await.unwrap();
             model.0[job].steps += 1;
         }
         0..=2 if has_died => {
