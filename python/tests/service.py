@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 from functools import partial
 from types import SimpleNamespace
 
@@ -28,29 +29,6 @@ def mail(kind, _):
     is_first(kind)
 
 
-def write_part(part):
-    if part.export_id == 1 and part.number == 1 and is_first("part"):
-        os._exit(1)
-    if part.export_id == 3 and part.number == 0 and is_first("refused part"):
-        raise tailcar.Permanent("REFUSED")
-
-
-def compress(export_id):
-    yield 50
-    with connect() as db:
-        is_first(f"progress {db.execute('select percent, url from export where id = %s', [export_id]).fetchone()}")
-
-
-def count_pages(_):
-    return 3
-
-
-def render(_, page):
-    """The worker is told to shut down during the second page."""
-    if is_first(f"page {page}") and page == 1:
-        assert tailcar.stop_signal().wait(60)
-
-
 def upload(upload_id):
     if upload_id == 1:
         raise tailcar.Permanent("REFUSED")
@@ -58,6 +36,9 @@ def upload(upload_id):
 
 def apply(db, event):
     db.execute("insert into effect (job_id) values (%s)", [f"webhook {event['try']}"])
+    if event.get("freezes") and is_first("frozen"):
+        for process in (os.getppid(), os.getpid()):
+            os.kill(process, signal.SIGSTOP)
 
 
 def publish(**request):

@@ -42,6 +42,22 @@ generator = random.Random()
 def report():
     Order.objects.create(email=generator.getrandbits(64))
 """
+LONG_WORK = """
+from django.test import TestCase
+from shop.models import Order as Contact
+from shop.tasks import task
+from tailcar.django.testing import run_queued
+
+def read_page(name, offset):
+    return [f"{{name}} {{row}}" for row in range(5)][offset : offset + 2]
+
+{guide}
+
+class Import(TestCase):
+    def test_it(self):
+        result_id = start_import(["a", "b"])
+        assert (run_queued()[-1].result, show_progress(result_id), Contact.objects.count()) == (2, (2, 2), 10)
+"""
 REPORT = "select tailcar_outbox.tailcar_enqueue_job('shop.views.report', '{}', destination => 'default')"
 EMAILS = "select array(select email from shop_order order by id)"
 # As GeoDjango's backend does, it extends that for PostgreSQL. The real one needs GDAL.
@@ -90,6 +106,13 @@ def test_tasks_have_results_steps_and_parts(manage, tmp_path):
     shutil.copy(HERE / "django_result_cases.py", tmp_path / "shop/test_results.py")
 
     assert "Ran 13 tests" in manage("test", "shop.test_results")
+
+
+def test_tasks_of_the_guide_to_long_work_import_each_contact(manage, tmp_path):
+    [guide] = [code for _, code in manual.blocks("jobs/long.md") if "enqueue_after" in code]
+    (tmp_path / "shop/test_long.py").write_text(LONG_WORK.format(guide=guide))
+
+    assert "Ran 1 test" in manage("test", "shop.test_long")
 
 
 def test_migrate_installs_as_the_assumed_role_and_later_applies_what_is_missing(manage, outbox, tmp_path):

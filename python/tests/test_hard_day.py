@@ -266,10 +266,8 @@ def test_djangos_tasks_write_each_receipt_once_on_sessions_that_are_kept(outbox,
 
 
 RECIPES_SERVICE = """
-import functools, os, sys, psycopg, unittest.mock
+import sys, unittest.mock
 service = sys.modules["service"] = unittest.mock.MagicMock(DATABASE_LABEL="shop")
-service.connect = functools.partial(psycopg.connect, os.environ["DATABASE_URL"])
-service.compress.return_value, service.count_pages.return_value = [50], 3
 service.events.put_events.return_value = {"Entries": [{}]}
 service.apply = lambda db, event: db.execute("insert into effect (job_id) values (%s)", [event["id"]])
 """
@@ -278,21 +276,19 @@ service.apply = lambda db, event: db.execute("insert into effect (job_id) values
 def test_recipes_page_leaves_each_row_as_if_nothing_had_failed(outbox, host):
     [(_, tables)] = manual.blocks("jobs/recipes.md", "sql")
     outbox.db.execute(f"""{tables}
-        insert into export (id, parts_left) select n, 1 from generate_series(1, 12) as n;
         insert into upload select generate_series(1, 12);
         insert into webhook select n, json_build_object('id', n::text) from generate_series(1, 12) as n""")
-    for job_type in ("reindex", "render", "upload", "to-sns", "to-bus"):
+    for job_type in ("reindex", "upload", "to-sns", "to-bus"):
         add(outbox, job_type, "'id', n")
     add(outbox, "newsletter", "'id', n", "bulk")
-    add(outbox, "part", "'export_id', n, 'number', 0")
     add(outbox, "webhook", "'id', n::text")
     add(outbox, "changed", "'upload_id', n, 'state', 'done'")
+    source = RECIPES_SERVICE + "\n".join(code for _, code in manual.blocks("jobs/recipes.md"))
 
-    # Each part enqueues its archive, which is the tenth type.
-    run_hardened(host, RECIPES_SERVICE + "\n".join(code for _, code in manual.blocks("jobs/recipes.md")), jobs=120, types=10)
+    # The jobs must share one process, and fill its threads.
+    run_hardened(host, f"{source}\npipeline._reserved.clear()", jobs=84, types=7)
 
-    exports = "select count(*) from export where (parts_left, pages_done, percent, has_failed) = (0, 3, 50, false) and url > ''"
-    assert (outbox.value(exports), outbox.value("select count(*) from upload where state = 'done'")) == (12, 12)
+    assert outbox.value("select count(*) from upload where state = 'done'") == 12
     assert sorted(map(int, outbox.value(ROWS))) == [*range(1, 13)]
 
 

@@ -62,7 +62,11 @@ def test_grant_on_the_claim_is_enough_to_read_group_and_trace_of_each_job(outbox
     with outbox.db.transaction():
         told = [details(outbox, message) for message in messages]
 
-    assert told == [{"job_type": "work", "group": 'a "b" é', "trace_header": "Root=1"}, {}, {"job_type": "work"}]
+    assert told == [
+        {"job_type": "work", "group": 'a "b" é', "trace_header": "Root=1", "step": 0},
+        {},
+        {"job_type": "work", "step": 0},
+    ]
     assert outbox.value("select current_setting('tailcar.job')") == ""
 
 

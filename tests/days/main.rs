@@ -2,7 +2,7 @@
 //!
 //! The function `plain-consumer` is the peer. It does the same work for each message with `lambda_runtime` alone.
 
-mod chain;
+mod steps;
 
 use std::hint::black_box;
 use std::path::Path;
@@ -142,10 +142,7 @@ async fn main() -> Result<(), Failed> {
         let db = PgPool::connect_lazy(&std::env::var("DATABASE_URL")?)?;
         return lambda_runtime::run(service_fn(|event| plain(&db, event))).await;
     }
-    let mut pipeline = Pipeline::new().external(call).handler(CallAndWrite);
-    if std::env::var("WITHOUT_CHAIN").is_err() {
-        pipeline = chain::add_to(pipeline);
-    }
+    let mut pipeline = steps::add_to(Pipeline::new().external(call).handler(CallAndWrite));
     if let Ok(destination) = std::env::var("LEFT_TO_WORKERS") {
         pipeline = pipeline.leave_to_workers(&destination);
     }

@@ -48,7 +48,7 @@ def announce_from_two_regions(service, enqueue, topic=""):
         (shop.folder / "recipes.py").write_text("\n".join(text for _, language, text in RECIPES if language == "python"))
         connect = "import os, psycopg; from recipes import *; db = psycopg.connect(os.environ['DATABASE_URL'])"
         shop.run("python", "-c", f"{connect}; {enqueue}; db.commit()")
-        shop.start("tailcar", "worker", "recipes", "--processes=1")
+        shop.start("tailcar", "worker", "recipes", "--processes=2")
         until(lambda shop=shop: not shop.count(UNFINISHED))
         assert shop.rows("select status, attempt_count from tailcar_outbox.jobs") == [["SUCCEEDED", 2]]
 

@@ -24,12 +24,16 @@ jobs! {
     Bonus { user_id: i64 },
     Booking { id: i64, cents: i64 } send_booking,
     Charge { order_id: i64 },
+    Chunk { number: u32 },
     CleanUp {},
+    Contacts { name: String, rows: u64 },
     Document {},
     Index { document_id: i64 } index,
+    Quote { order_id: i64 },
     Receipt { order_id: i64 },
     Reminder { user_id: i64 },
     Report { day: chrono::NaiveDate } report,
+    Summary {},
     Sync { account_id: i64 } sync,
     Upload { id: i64 },
     Video { frames: u32 } render_video,
@@ -45,6 +49,8 @@ async fn bonus(_: &PgPool, _: &Job<Bonus>) -> anyhow::Result<()> { any() }
 async fn credit(_: &mut PgConnection, _: i64, _: i64) -> io::Result<()> { any() }
 async fn welcome(_: &Mailer, _: Job<Welcome>) -> anyhow::Result<()> { any() }
 async fn call_bank(_: i64, _: &JobId) -> io::Result<String> { any() }
+async fn ask_carrier(_: i64) -> io::Result<i64> { any() }
+async fn read_emails(_: &str, _: u64) -> io::Result<Vec<String>> { any() }
 fn logged_in_admin(_: &tailcar::axum::http::HeaderMap) -> Option<String> { any() }
 
 #[derive(Clone)]
@@ -61,6 +67,9 @@ impl Response {
     fn error_for_status(self) -> io::Result<Self> { any() }
     fn is_ready(&self) -> bool { any() }
 }
+
+#[derive(Serialize, Deserialize)]
+struct Price { cents: i64 }
 
 struct User { address: String }
 

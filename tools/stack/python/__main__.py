@@ -45,6 +45,7 @@ def types() -> None:
         for folder, files in (
             (environment.LIBRARY, own),
             (environment.LIBRARY / "example", [".", "--exclude=test"]),
+            (environment.LIBRARY / "example_imports", [".", "--exclude=test"]),
             (environment.LIBRARY / "bench_service", ["."]),
             (written, ["."]),
         ):

@@ -142,7 +142,8 @@ class _Batch:
         self._report.has_stuck_thread = not threads.close()
 
     def _has_time_for(self, message: _Message) -> bool:
-        if (self._began_late or self._has_slept) and message.needs == "invocation":
+        is_late = self._began_late or (self._has_slept and not self._invocation.is_early(self._deadline.elapsed()))
+        if is_late and message.needs == "invocation":
             # The import, the pipeline's lifespan or a pause has taken time. A later invocation will have all of its time.
             return False
         is_open = self._deadline.for_handlers() > 0 and not self._report.has_stuck_thread

@@ -26,9 +26,7 @@ Set VpcEndpoints to none if the subnets have a NAT gateway, or else to their rou
 ";
 const FIRST_BUILD: &str =
     "The first build takes 13 minutes or more on two slow cores, and shows no progress.";
-const LONG_WORK: &str =
-    "Work that outlasts an invocation runs as a chain of jobs, each of which enqueues the next:
-see \"Long work as a chain of jobs\" in docs/jobs/recipes.md.";
+const LONG_WORK: &str = "Work that outlasts an invocation runs in steps: see docs/jobs/long.md.";
 /// The `MaximumConcurrency` whose cost is shown as an example.
 const HIGHER_CONCURRENCY: usize = 10;
 /// How many jobs of a batch run concurrently, if they may.
