@@ -223,8 +223,8 @@ bench-schedules: ## Time a worker with 100,000 stored schedules that are due at 
 	$(TOOL) run -- cargo bench --profile dev --bench schedules
 
 .PHONY: bench-parts
-bench-parts: ## Compare parts and steps with ordinary jobs in a worker, with up to 100,000 parts of one parent
-	$(TOOL) run -- cargo bench --bench parts
+bench-parts: ## Compare parts and steps with ordinary jobs in a worker, and measure its memory as the backlog grows (Linux)
+	python3 -m tools.bench --parts
 
 .PHONY: measure-functions
 measure-functions: ## Measure the size, start-up time and memory of each built function (BUILT=folder)

@@ -36,6 +36,9 @@ impl Real {
                 redrive::Redriven::Stale => Moved::Stale,
                 redrive::Redriven::NotDead(_) => Moved::NotDead,
                 redrive::Redriven::Missing => Moved::Missing,
+                redrive::Redriven::ParentReleased | redrive::Redriven::ParentCancelled => {
+                    panic!("no job is a part")
+                }
             };
             (Slot::of(&job_id), moved)
         });
