@@ -3,10 +3,12 @@
 import time
 from contextlib import suppress
 from datetime import timedelta
+from functools import partial
 
 import pytest
 import tailcar
-from subject import Work
+from asgiref.sync import sync_to_async
+from subject import DRIVERS, Work
 
 COUNT = tailcar.JobType("work", Work, result=str, checkpoint=int)
 
@@ -48,6 +50,18 @@ def test_steps_follow_each_other_and_each_has_its_own_key_and_attempts(outbox, d
     steps = [(0, None, ""), (1, ("after", 0), "-1"), (2, ("after", 1), "-2")]
     assert seen == [(step, attempt, checkpoint, key) for step, checkpoint, key in steps for attempt in (1, 2)]
     assert (job.status, job.effects) == ("SUCCEEDED", 3)
+
+
+@pytest.mark.parametrize("name", ["sqlalchemy", "django"])
+def test_async_handler_commits_each_step_and_its_result_with_its_rows(outbox, name):
+    pipeline = DRIVERS[name].pipeline()
+
+    @pipeline.transaction(COUNT)
+    async def handle(job, db):
+        await (sync_to_async(DRIVERS[name].write)(job, db) if name == "django" else db.run_sync(partial(DRIVERS[name].write, job)))
+        return tailcar.Continue(job.step) if job.step < 2 else "done"
+
+    assert (outbox.run(pipeline, "a").effects, COUNT.status(outbox.db, "a").result) == (3, "done")
 
 
 def test_next_step_waits_for_the_other_jobs_of_its_batch(outbox):

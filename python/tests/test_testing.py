@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 import psycopg
 import pytest
 import tailcar
-from subject import WORK, Work
+from subject import WORK, Work, fail_once
 
 
 @pytest.mark.parametrize(("way", "runs"), [("run", 1), ("deliver_twice", 1), ("crash_and_retry", 2)])
@@ -188,6 +188,14 @@ def test_job_that_waits_can_be_run_at_once(tailcar_jobs, outbox, error):
     jobs.run(WORK, Work(), group="acme")
 
     assert (jobs.run_queued(), [each.state for each in jobs.run_retries()]) == ([], ["succeeded"])
+
+
+def test_job_that_is_run_again_by_its_key_gets_its_next_attempt(tailcar_jobs, outbox):
+    pipeline = tailcar.Pipeline()
+    pipeline.external(WORK)(fail_once)
+    jobs = tailcar_jobs(pipeline, outbox.url)
+
+    assert [jobs.run(WORK, Work(), key="a").state for _ in range(2)] == ["retrying", "succeeded"]
 
 
 def test_job_that_never_ends_fails_its_test(tailcar_jobs, outbox, monkeypatch):

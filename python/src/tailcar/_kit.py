@@ -94,7 +94,7 @@ class Kit:
         """Runs one job to its end, after its parts. A parent that a dead part holds gets the error of that part."""
         if (known := self._outcome(job_id, None)).state in FINISHED:
             return known
-        outcomes = self.run_queued(root=job_id)
+        outcomes = self.run_queued(root=job_id, first=[job_id] if known.state == "retrying" else [])
         own = next((each for each in outcomes if each.id == job_id), None)
         return own or self._outcome(job_id, next((each.error for each in outcomes if each.error), None))
 

@@ -1,6 +1,6 @@
 //! What the manual's examples leave to the reader. `manual.py` appends them.
 
-#![allow(unused, non_camel_case_types)]
+#![allow(unused, non_camel_case_types, non_local_definitions)]
 
 use std::{io, time::Duration, time::SystemTime};
 
