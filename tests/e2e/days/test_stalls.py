@@ -35,8 +35,8 @@ def next_batch(day):
 
 
 @in_each_language
-def test_short_pause_costs_no_message_but_an_only_attempt_does_not_start_after_it(server, consumer):
-    with closing(Day(server, timeout_s=120)) as day, day.sandbox(consumer) as sandbox:
+def test_short_pause_costs_no_message_but_an_only_attempt_does_not_start_late(server, consumer):
+    with closing(Day(server, timeout_s=45)) as day, day.sandbox(consumer) as sandbox:
         sandbox.invoke({"Records": []})
         day.enqueue(1, "call", {}, attempts=1)
         day.enqueue(8, "call", {})
@@ -48,6 +48,19 @@ def test_short_pause_costs_no_message_but_an_only_attempt_does_not_start_after_i
 
         assert day.count("status = 'SUCCEEDED' and attempt_count = 1") == 8
         assert day.count(f"max_attempts = 1 and {IN_OUTBOX}") == 2
+
+
+@in_each_language
+def test_pause_that_leaves_nearly_all_of_the_time_costs_jobs_with_one_attempt_no_message(server, consumer):
+    with closing(Day(server, timeout_s=600)) as day, day.sandbox(consumer) as sandbox:
+        sandbox.invoke({"Records": []})
+        day.enqueue(10, "call", {}, attempts=1)
+        batch = next_batch(day)
+        day.rows(BY_HANDLER.format(3))
+
+        assert sandbox.invoke(batch) == {"batchItemFailures": []}
+
+        assert (day.count("status = 'SUCCEEDED'"), SLEEPS in sandbox.log.read_text()) == (10, True)
 
 
 @pytest.mark.parametrize("consumer", [rust(AT_ONCE="1"), python()], ids=["rust", "python"])

@@ -150,12 +150,12 @@ impl<'a> Scan<'a> {
         let ended = |states| {
             wanted(states).map(move |state| Self { contains, ..Self::new(Index::DeadParts, Some(state)) })
         };
-        let unfinished = wanted(&BY_URGENCY).filter(|state| !is_finished(*state));
+        let open = wanted(&BY_URGENCY).filter(|state| !is_history(*state));
         let all = Self { range: beginning_with(""), contains, ..Self::new(Index::Parts, filter.state) };
         (ended(&[JobState::Dead]))
             .chain(ended(&[JobState::Cancelled]).filter(|_| filter.state.is_some()))
             .chain([all])
-            .chain(unfinished.map(|state| Self::of_state(state, filter, counts)))
+            .chain(open.map(|state| Self::of_state(state, filter, counts)))
             .collect()
     }
 

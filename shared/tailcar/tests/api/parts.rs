@@ -3,7 +3,7 @@
 use axum::http::{Request, StatusCode, header};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgPool};
-use tailcar::monitor::gauges;
+use tailcar::monitor::{Gauges, gauges};
 use tailcar::repair::operator::privileged::Permission;
 
 use super::privileged::{preview_in, submit};
@@ -313,6 +313,37 @@ async fn parent_is_not_released_while_a_redrive_of_its_part_is_under_way(db: PgP
     assert_eq!(report["result"]["redriven"].as_array().unwrap().len(), 1, "{report}");
     execute(&db, RELEASE).await;
     assert_eq!(state(&db, "big").await, "waiting");
+}
+
+mod needs_session {
+    use super::*;
+
+    #[testkit::test(OwnSchema)]
+    async fn roles_of_a_stack_may_read_a_parent_and_act_on_its_parts(db: PgPool) {
+        let login = async |role| PgPool::connect_with(testkit::pools::login(&db, role).await).await.unwrap();
+        let (api, operator, monitor) = (login("api").await, login("operator").await, login("monitor").await);
+        let parent = parent(&db, "big", 2, "hold").await;
+        end(&db, "big:1", DIES).await;
+
+        for path in [
+            "/pipeline".to_owned(),
+            "/pipeline/jobs?parent=big".to_owned(),
+            format!("/pipeline/jobs/{parent}"),
+        ] {
+            assert!(get(&api, &path).await.1.contains(&parent), "{path}");
+        }
+        assert_eq!(read(&api, &format!("/v1/pipeline/jobs/{parent}/status")).await["state"], "waiting");
+        assert_eq!(Gauges::read(&monitor, vec![], [].into()).await.unwrap().waiting["import"], 1);
+        for request in [
+            json!({ "action": "redrive", "filter": { "parent": parent } }),
+            json!({ "action": "cancel", "job_ids": [parent] }),
+            json!({ "action": "redrive", "job_ids": [parent] }),
+            json!({ "action": "cancel", "filter": { "parent": parent } }),
+        ] {
+            confirm(&operator, &post(&operator, request).await).await;
+        }
+        assert_eq!(keys(&api, "state=cancelled").await, ["big:1", "big:2"]);
+    }
 }
 
 mod long {

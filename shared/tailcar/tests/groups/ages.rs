@@ -1,16 +1,40 @@
 //! Each problem that depends on a job's age is found under each kind of limit, and a job that advances has none of them.
+//!
+//! Each is also tried in a *stream* of new jobs, where a debounce replaces every job before it is old.
 
 use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::Limit;
-use tailcar::monitor::Gauges;
+use tailcar::monitor::{Gauges, throughput};
 
-use crate::groups::outbox::{HOUR, Outbox, SYNC, jobs};
+use crate::groups::outbox::{HOUR, Outbox, SYNC, job};
 use crate::groups::pages::problems;
 
 const MINUTE: Duration = Duration::from_mins(1);
 const CLAIMED: &str = "from outbox where status = 'CLAIMED'";
+const KINDS: [&str; 9] = [
+    "stalled",
+    "no_worker",
+    "failing",
+    "interrupted",
+    "bad_payload",
+    "no_handler",
+    "long_running",
+    "behind",
+    "growing",
+];
+
+const FAILS: &str = "tailcar_give_back(outbox, 'retry', '1 min', 'down', null)";
+const MEETS_LOCK: &str = "tailcar_give_back(outbox, 'block', '1 min', 'locked', 'LOCK')";
+const CANNOT_READ: &str = "tailcar_fail(job_id, claimed_by, 'unrunnable', 'no locale')";
+const LACKS_HANDLER: &str =
+    "tailcar_end_attempt(job_id, claimed_by, 'unrunnable', 'no handler', null, 'UNKNOWN_JOB_TYPE')";
+const WORKER_STOPS: &str = r#"select tailcar_heartbeat(gen_random_uuid(), 'web', 7, '', null, '{"sync": 2}', false, '1 min', 0, '{}',
+                                                       null, null, '1 day', false, 'running', 'running', '{}');
+                              update tailcar_worker set has_stopped = true"#;
+const BACKLOG_HAS_GROWN: &str = "insert into tailcar_backlog (destination, measured_at, jobs)
+                                 select 'sync', now() - n * interval '1 min', 150 - n from generate_series(0, 16) as n";
 
 fn each_limit() -> [(&'static str, Vec<Limit>); 6] {
     [
@@ -26,7 +50,7 @@ fn each_limit() -> [(&'static str, Vec<Limit>); 6] {
 impl Outbox {
     /// Leaves only the job `a1`, whose message has just been sent.
     async fn begin(&self, limits: &[Limit]) {
-        self.execute("truncate job, tailcar_admission, tailcar_worker, tailcar_backlog").await;
+        self.execute("truncate job, tailcar_admission, tailcar_worker, tailcar_backlog, tailcar_throughput, tailcar_type_throughput").await;
         self.limit(limits).await;
         self.add(&["a1"]).await;
         self.pass(2).await;
@@ -49,60 +73,63 @@ impl Outbox {
         self.send().await;
     }
 
-    /// Runs `a1` so many times, two minutes apart, and ends each attempt with the SQL call `ending`.
-    async fn attempts(&self, times: u32, ending: &str) {
-        for _ in 0..times {
-            let _claim = self.start("a1").await;
-            self.execute(&format!("select {ending} {CLAIMED}")).await;
-            self.pass(2).await;
+    /// Runs the jobs whose turn it is so many times, two minutes apart, and ends each attempt with the SQL call `ending`. In a
+    /// `stream`, another job joins the group between two attempts.
+    async fn attempts(&self, times: u32, ending: &str, stream: bool) {
+        let claim = "select tailcar_claim_job(destination, job_id, 0, '1 hour', true) from outbox where not is_parked";
+        for attempt in 1..=times {
+            if attempt > 1 {
+                self.join(attempt, stream).await;
+                self.pass(2).await;
+            }
+            self.execute(&format!("{claim}; select {ending} {CLAIMED}")).await;
+        }
+        self.send().await;
+    }
+
+    async fn join(&self, number: u32, stream: bool) {
+        self.enqueue(stream.then(|| job(&format!("a{number}")))).await;
+    }
+
+    /// Lets time pass, in a `stream` with five new jobs of the group.
+    async fn idle(&self, minutes: u32, stream: bool) {
+        for number in 2..7 {
+            self.join(number, stream).await;
+            self.pass(minutes.div_ceil(5)).await;
         }
     }
 
     /// Brings about the problem `kind`, beginning with the job `a1` just sent.
-    async fn provoke(&self, kind: &str) {
+    async fn provoke(&self, kind: &str, stream: bool) {
         match kind {
-            "stalled" => self.pass(6).await,
+            "stalled" => self.idle(10, stream).await,
             "no_worker" => {
-                let stopped = r#"select tailcar_heartbeat(gen_random_uuid(), 'web', 7, '', null, '{"sync": 2}', false, '1 min', 0, '{}',
-                                                          null, null, '1 day', false, 'running', 'running', '{}');
-                                 update tailcar_worker set has_stopped = true"#;
-                self.execute(stopped).await;
-                self.pass(2).await;
+                self.execute(WORKER_STOPS).await;
+                self.idle(5, stream).await;
             }
-            "failing" => self.attempts(9, "tailcar_give_back(outbox, 'retry', '1 min', 'down', null)").await,
-            "interrupted" => {
-                self.attempts(4, "tailcar_give_back(outbox, 'block', '1 min', 'locked', 'LOCK')").await
+            "failing" => {
+                self.attempts(10, FAILS, stream).await;
+                throughput::record(&self.db).await.unwrap();
             }
-            "bad_payload" => {
-                self.attempts(1, "tailcar_fail(job_id, claimed_by, 'unrunnable', 'no locale')").await
-            }
-            "no_handler" => {
-                self.attempts(1, "tailcar_end_attempt(job_id, claimed_by, 'unrunnable', 'no handler', null, 'UNKNOWN_JOB_TYPE')").await;
-            }
+            "interrupted" => self.attempts(5, MEETS_LOCK, stream).await,
+            "bad_payload" => self.attempts(2, CANNOT_READ, stream).await,
+            "no_handler" => self.attempts(2, LACKS_HANDLER, stream).await,
             "long_running" => {
                 let _claim = self.start("a1").await;
-                self.pass(121).await;
+                self.idle(125, stream).await;
             }
-            "behind" => self.wait_beside_a_running_job(16).await,
+            "behind" => {
+                let _claim = self.start("a1").await;
+                self.add(&["b1"]).await;
+                self.idle(25, stream).await;
+            }
             "growing" => {
-                self.enqueue(
-                    (1..=150).flat_map(|length| jobs(&"g".repeat(length), 1..=1).collect::<Vec<_>>()),
-                )
-                .await;
-                self.wait_beside_a_running_job(1).await;
-                let measurements = "insert into tailcar_backlog (destination, measured_at, jobs)
-                                    select 'sync', now() - n * interval '1 min', 150 - n from generate_series(0, 16) as n";
-                self.execute(measurements).await;
+                let _claim = self.start("a1").await;
+                self.enqueue((1..=150).map(|length| job(&"g".repeat(length)))).await;
+                self.idle(5, stream).await;
+                self.execute(BACKLOG_HAS_GROWN).await;
             }
             _ => unreachable!("{kind}"),
-        }
-    }
-
-    async fn wait_beside_a_running_job(&self, minutes: u32) {
-        let _claim = self.start("a1").await;
-        self.add(&["b1"]).await;
-        for _ in 0..=minutes {
-            self.pass(1).await;
         }
     }
 
@@ -118,25 +145,15 @@ async fn each_problem_that_depends_on_age_is_found_under_each_kind_of_limit(db: 
     let outbox = Outbox::new(db, &[], &[]).await;
     let mut wrong = Vec::new();
     for (name, limits) in each_limit() {
-        for kind in [
-            "stalled",
-            "no_worker",
-            "failing",
-            "interrupted",
-            "bad_payload",
-            "no_handler",
-            "long_running",
-            "behind",
-            "growing",
-        ] {
+        for (kind, stream) in KINDS.into_iter().flat_map(|kind| [(kind, false), (kind, true)]) {
             outbox.begin(&limits).await;
-            assert_eq!(problems(&outbox).await, [""; 0], "{name}");
 
-            outbox.provoke(kind).await;
+            outbox.provoke(kind, stream).await;
 
+            let holds_others = name == "in_order" && stream && ["failing", "interrupted"].contains(&kind);
             let found = problems(&outbox).await;
-            if found != [kind] {
-                wrong.push(format!("{kind} under {name}: {found:?}"));
+            if found != [if holds_others { "blocked_group" } else { kind }] {
+                wrong.push(format!("{kind} under {name}, stream {stream}: {found:?}"));
             }
         }
     }
@@ -158,7 +175,10 @@ async fn long_job_is_no_problem_and_fires_no_alarm_until_it_stops_advancing(db: 
             );
         };
         for round in 0..4 {
-            outbox.attempts(2, "tailcar_give_back(outbox, 'retry', '1 min', 'down', null)").await;
+            for _ in 0..2 {
+                outbox.fail("a1", MINUTE).await;
+                outbox.pass(2).await;
+            }
             let _claim = outbox.start("a1").await;
             if round == 0 && ["concurrency", "in_order", "latest"].contains(&name) {
                 outbox.add(&["a2"]).await;

@@ -121,6 +121,9 @@ impl Filter {
         only_delayed: bool,
         limit: i64,
     ) -> Result<Vec<String>, Error> {
+        if self.state == Some(JobState::Waiting) {
+            return Ok(Vec::new());
+        }
         let found = sqlx::query_scalar!(
             r#"
             -- filter::unfinished_jobs

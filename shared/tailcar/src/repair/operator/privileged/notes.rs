@@ -49,7 +49,8 @@ pub(crate) fn advice(report: &Report) -> Vec<String> {
 
 fn of_deletion(is_preview: bool, facts: &Value) -> Vec<String> {
     let effect = "Deleting is permanent. It frees a job's key or an event's id, so the same work can be enqueued or published \
-                  again. A job's failure jobs are included, since they have its payload. Artifacts, logs and the audit log are kept.";
+                  again. A job's failure jobs are included, since they have its payload. Artifacts, logs and the audit log are kept, \
+                  and so are its parts.";
     let verb = if is_preview { "unblocks" } else { "has unblocked" };
     let groups = facts["unblocked"].as_array().into_iter().flatten().filter_map(|pair| {
         let (destination, group) = (pair[0].as_str()?, pair[1].as_str()?);
