@@ -33,6 +33,7 @@ CASES = [
     Case("hold a third of the memory for 2 s", {"wait": 2, "megabytes": MEMORY_MB // 3}, peer_batch_size=2),
     Case("call for 20 s, then write for 3 s", {"wait": 20, "write": 3}, "write"),
     Case("hold a transaction for 2 s", {"write": 2}, "write"),
+    Case("hold a transaction for 2 s, with a pool of 11", {"write": 2}, "write", rust(DATABASE_CONNECTIONS_MAX="11")),
     Case("have one attempt, and wait 2 s", {"wait": 2}, attempts=1),
 ]
 

@@ -6,6 +6,8 @@
 //!
 //! A lock, a deadlock or an outage must not waste the external work that `prepare` has done. So a job whose transaction fails
 //! for such a reason is set aside, and only its transaction is repeated, for as long as there is time.
+//!
+//! Slow transactions [overlap](super::overlap). What one of them may have suffered from its neighbours is not held against its job.
 
 use std::collections::HashSet;
 use std::sync::PoisonError;
@@ -15,9 +17,11 @@ use futures::channel::mpsc;
 use futures::future::join;
 use futures::lock::Mutex;
 use futures::{FutureExt, Stream, StreamExt};
+use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 use tracing::info;
 
+use super::overlap::Overlap;
 use super::tally::Tally;
 use crate::attempt::deadline::Deadline;
 use crate::attempt::finish::{Finish, record};
@@ -33,17 +37,20 @@ use crate::handler::mode::Writes;
 /// How many jobs may be retrying their transaction or their completion at once, after a lock or an outage has made it fail.
 /// More would time out waiting for a connection.
 const ALONE_AT_ONCE: usize = 100;
+/// A transaction that has timed out after more than this share of its time beside others may only have waited for their locks.
+const CROWDED: f64 = 0.1;
 
 type Start<'a> = &'a (dyn Fn(&Attempt) -> Result<(), Unfinished> + Sync);
 
 /// Writes the rows of jobs whose `prepare` has succeeded, and marks the jobs as done. Each item of `groups` has the jobs whose
-/// `prepare` ended at about the same time.
+/// `prepare` ended at about the same time. At most `at_once` transactions overlap.
 ///
 /// `report` gets each job's outcome as soon as it is known, so that a failed job is released for its retry without waiting for
 /// the rest of the batch. A job without a `prepare` has done nothing yet, so its own transaction runs only if `start` allows it.
 pub(super) async fn finish<'d>(
     host: &dyn Host,
     tally: &Tally,
+    at_once: u32,
     groups: impl Stream<Item = Vec<Ready<'d>>> + Unpin,
     start: Start<'_>,
     report: impl Fn(Attempt, Result<(), Unfinished>) + Send + Sync,
@@ -56,6 +63,7 @@ pub(super) async fn finish<'d>(
         start,
         report,
         aside,
+        overlap: Overlap::new(host.pools(), at_once, host.deadline()),
         turn: Mutex::new(()),
         quickest: None.into(),
     };
@@ -69,8 +77,9 @@ pub(super) async fn finish<'d>(
 
 /// Waits for the transaction of a job that was so slow that the following jobs were started without waiting for it. Its commit
 /// may have begun a transaction for the next job. That one is rolled back, since the next job has opened its own.
-async fn end_overtaken(slow: impl Future<Output = Option<Open>>) {
+async fn end_overtaken((slow, permit): (impl Future<Output = Option<Open>>, Option<SemaphorePermit<'_>>)) {
     roll_back_unused(slow.await).await;
+    drop(permit);
 }
 
 async fn roll_back_unused(begun: Option<Open>) {
@@ -93,6 +102,7 @@ struct Finisher<'a, 'd, R> {
     report: R,
     /// Takes the jobs whose transaction or completion has failed because of a lock or an outage, to be tried again.
     aside: mpsc::UnboundedSender<Ready<'d>>,
+    overlap: Overlap,
     /// A lock that is held during each repeated transaction, so that the repeats do not block each other again.
     turn: Mutex<()>,
     /// The shortest time in which a job's own transaction has committed so far.
@@ -100,9 +110,7 @@ struct Finisher<'a, 'd, R> {
 }
 
 impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, R> {
-    /// Tries once to finish each job. Transactions run one after another, so that they do not wait for each other's locks. But
-    /// if one takes half of the time left, the next starts concurrently. Otherwise the jobs behind the slow one would run out
-    /// of time, and the work of their `prepare` would be lost.
+    /// Tries to finish each job. Transactions run one after another, except that a slow one is overtaken.
     async fn try_all(&self, mut groups: impl Stream<Item = Vec<Ready<'d>>> + Unpin) {
         let (overtake, overtaken) = mpsc::unbounded();
         let in_turn = async move {
@@ -113,10 +121,15 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
                     let mode = ready.effects.finish_mode();
                     let chains = self.host.pools().is_own
                         && jobs.peek().is_some_and(|next| next.effects.finish_mode() == mode);
+                    // The work on a later window may build on this one's rows.
+                    let keeps_its_place = ready.window.is_some() || ready.attempt.claim.is_only_attempt();
                     let mut alone = self.tally.timed(self.alone(begun.take(), ready, chains)).boxed();
-                    match timeout(self.deadline.remaining() / 2, &mut alone).await {
-                        Ok(next) => begun = next,
-                        Err(_) => drop(overtake.unbounded_send(alone)),
+                    tokio::select! {
+                        biased;
+                        next = &mut alone => begun = next,
+                        permit = self.overlap.until_overtaken(keeps_its_place) => {
+                            drop(overtake.unbounded_send((alone, permit)));
+                        }
                     }
                 }
             }
@@ -144,16 +157,34 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
     }
 
     async fn alone(&self, mut begun: Option<Open>, ready: Ready<'d>, chains: bool) -> Option<Open> {
+        // A job with a single attempt could not be tried again, so it gets no neighbour in the first place.
+        let is_only_attempt = ready.attempt.claim.is_only_attempt();
+        if is_only_attempt || self.overlap.is_closed() {
+            // An open transaction must not sit idle during the wait.
+            roll_back_unused(begun.take()).await;
+        }
+        let guards = if is_only_attempt {
+            (self.overlap.without_others().await, None)
+        } else {
+            (None, self.overlap.beside_others().await)
+        };
         if let Err(refused) = self.may_begin(&ready) {
             (self.report)(ready.attempt, Err(refused));
             roll_back_unused(begun).await;
             return None;
         }
         let began = Instant::now();
-        let outcome = self.apply(&mut begun, &ready, chains).await;
-        if outcome.is_ok() {
-            let mut quickest = self.quickest.lock().unwrap_or_else(PoisonError::into_inner);
-            *quickest = Some(began.elapsed().min(quickest.unwrap_or(Duration::MAX)));
+        let (mut outcome, crowded) = self.overlap.measure(self.apply(&mut begun, &ready, chains)).await;
+        drop(guards);
+        match outcome {
+            Ok(()) => {
+                let mut quickest = self.quickest.lock().unwrap_or_else(PoisonError::into_inner);
+                *quickest = Some(began.elapsed().min(quickest.unwrap_or(Duration::MAX)));
+            }
+            Err(unfinished) if crowded > 0.0 && !is_only_attempt => {
+                outcome = Box::pin(self.after_collision(&ready, unfinished, crowded)).await;
+            }
+            Err(_) => {}
         }
         match outcome {
             Err(unfinished) if unfinished.is_obstacle() && ready.attempt.has_prepared => {
@@ -164,12 +195,41 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         begun
     }
 
+    /// Returns the outcome of a job whose transaction has failed after the share `crowded` of its time beside others. They may have
+    /// held a lock that it needed, or the last connection that the server allows.
+    async fn after_collision(
+        &self,
+        ready: &Ready<'d>,
+        unfinished: Unfinished,
+        crowded: f64,
+    ) -> Result<(), Unfinished> {
+        match unfinished {
+            _ if unfinished.is_obstacle() => {
+                self.overlap.collide();
+                let _alone = self.overlap.without_others().await;
+                self.has_time_to_commit(ready)?;
+                self.apply(&mut None, ready, false).await
+            }
+            // Its handler has been told to stop, so it cannot be repeated in this attempt.
+            Unfinished::Failed(stage, _) if unfinished.is_timeout() && crowded > CROWDED => {
+                self.overlap.collide();
+                let timeout = ready.attempt.timeout;
+                Err(Unfinished::CutOff(
+                    stage,
+                    format!("{stage} was stopped at its type's timeout of {timeout:?}"),
+                ))
+            }
+            _ => Err(unfinished),
+        }
+    }
+
     /// A job whose calls have been made gets its transaction if that has any chance to commit. One that is stopped at the deadline
     /// loses its connection, and there may be no time to open another for releasing the job.
     fn may_begin(&self, ready: &Ready<'d>) -> Result<(), Unfinished> {
-        if !ready.attempt.has_prepared {
-            return (self.start)(&ready.attempt);
-        }
+        if ready.attempt.has_prepared { self.has_time_to_commit(ready) } else { (self.start)(&ready.attempt) }
+    }
+
+    fn has_time_to_commit(&self, ready: &Ready<'d>) -> Result<(), Unfinished> {
         match *self.quickest.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(quickest) if self.deadline.remaining() < quickest => {
                 Err(Unfinished::cut_off("apply", ready.prepared_in))
@@ -189,7 +249,7 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
     async fn apply_with_retries(&self, ready: &Ready<'d>) -> Result<(), Unfinished> {
         let mut retries = Retries::lasting(self.deadline.remaining());
         loop {
-            let turn = self.turn.lock().await;
+            let turn = (self.turn.lock().await, self.overlap.permit().await);
             let outcome = self.apply(&mut None, ready, false).await;
             drop(turn);
             match outcome {

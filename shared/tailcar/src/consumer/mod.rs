@@ -22,13 +22,14 @@
 //!
 //! An [`Engine`] lives as long as its process, and makes a `batch` for each invocation. The batch reads the messages
 //! (`delivery`), and claims the jobs that the `rule` lets start. A `round` prepares those, and hands them to the `finisher` for
-//! their transactions. The batch then hands back the jobs that are still `unclaimed`, tells the `queue` when to deliver the kept
-//! messages again, and logs its `tally`. The steps of a single job are in `attempt`, which a worker uses too.
+//! their transactions, of which slow ones `overlap`. The batch then hands back the jobs that are still `unclaimed`, tells the `queue`
+//! when to deliver the kept messages again, and logs its `tally`. The steps of a single job are in `attempt`, which a worker uses too.
 
 mod batch;
 pub(crate) mod delivery;
 mod engine;
 mod finisher;
+mod overlap;
 pub(crate) mod queue;
 mod round;
 mod rule;

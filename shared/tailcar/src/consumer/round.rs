@@ -76,7 +76,7 @@ impl<'b, 'd> Round<'b, 'd> {
         };
         let (ready, start) =
             (ready.ready_chunks(TOGETHER_MAX).boxed(), |attempt: &Attempt| self.start(attempt));
-        join(prepare, finisher::finish(self.batch, &self.batch.tally, ready, &start, &report)).await;
+        join(prepare, finisher::finish(self.batch, &self.batch.tally, at_once, ready, &start, &report)).await;
     }
 
     async fn prepare(&self, delivery: &'d Delivery, job: ClaimedJob) -> Result<Ready<'d>, Ended> {

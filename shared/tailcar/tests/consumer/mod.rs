@@ -12,6 +12,7 @@ mod full_pooler;
 mod isolation;
 mod lost_claims;
 mod outages;
+mod overlap;
 mod pipeline;
 mod script;
 mod sharing;
