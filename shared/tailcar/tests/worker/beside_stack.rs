@@ -5,6 +5,7 @@ use std::future::ready;
 use tailcar::relay::sqs::SqsSender;
 use tailcar::relay::{Relay, Settings};
 use tailcar::serve::SqsQueue;
+use tailcar::{Step, Steps};
 
 use super::fixtures::*;
 
@@ -49,6 +50,42 @@ async fn job_from_sqs_that_lasts_many_leases_runs_once_and_its_message_is_delete
     futures::future::join_all(workers.map(Running::stop)).await;
     assert_eq!((service.calls(), text(&db, ALL_DONE).await), (1, "true".to_owned()));
     assert_eq!(text(&db, "select count(*) from tailcar_job_type").await, "0", "that is the stack's work");
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Pages {}
+
+impl Payload for Pages {
+    const TYPE: JobType = JobType::new("pages").destination("calls");
+}
+
+impl Steps for Pages {
+    type Checkpoint = u32;
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_from_sqs_takes_each_of_its_steps_once_and_leaves_no_message(db: PgPool) {
+    let (url, queue, relay) = stack(&db).await;
+    execute(&db, "create table public.page (number bigint)").await;
+    add(&db, Pages {}, 1).await;
+    relay().await;
+    let write_page = async |tx: &mut sqlx::PgConnection, job: Job<Pages>| {
+        let page = job.checkpoint().unwrap_or(0);
+        sqlx::query("insert into public.page values ($1)").bind(i64::from(page)).execute(tx).await?;
+        Ok::<_, Failure>(if page == 4 { Step::Done(()) } else { Step::Continue(page + 1) })
+    };
+    let pipeline = move || Pipeline::new().transaction(write_page).leave_to_workers("calls");
+    let worker = Running::spawn(Worker::new(pool(&db, 4), pipeline).queue("calls", &url));
+
+    until(async || {
+        relay().await;
+        text(&db, ALL_DONE).await == "true" && queue.depth().await.unwrap() == 0
+    })
+    .await;
+
+    worker.stop().await;
+    let pages = "select string_agg(number::text, ' ' order by number) from public.page";
+    assert_eq!(text(&db, pages).await, "0 1 2 3 4");
 }
 
 #[testkit::test(OwnSchema)]
