@@ -8,7 +8,8 @@ from .console import HOSTILE, ConsoleTest
 
 CLAIM = "select tailcar_claim_job(destination, job_id, 0, '1 hour', true) from outbox"
 IMPORT = (
-    """select tailcar_enqueue_parent('import', '{}', 'contacts.csv', json_agg(json_build_object('job_type', 'row', 'key', 'row:' || n)))
+    """select tailcar_enqueue_parent('import', '{}', 'contacts.csv',
+                                     json_agg(json_build_object('job_type', 'row', 'key', 'row:' || n)))
          from generate_series(1, 50) as n""",
     CLAIM,
     "select tailcar_record_death(outbox, 'BAD_ROW', 'no such country') from outbox join job using (job_id) where job_key = 'row:7'",
