@@ -56,6 +56,8 @@ THROTTLED_CASES = [
     Case("Rust, two jobs at once", rust(AT_ONCE="2")),
     _python("Python"),
     _python("Python with threads", AT_ONCE="10"),
+    Case("Rust, one attempt", rust(), attempts=1),
+    Case("Python, one attempt", python(), attempts=1),
     Case("plain consumer", PLAIN),
 ]
 
@@ -106,7 +108,8 @@ def throttled(day: Day, case: Case) -> list[object]:
         _start(day, case._replace(consumer=case.consumer.with_settings({"PROVIDER": address})))
         began = time.monotonic()
         _send(day, case, BACKLOG, THROTTLED)
-        day.finish()
+        # A job's duplicate message may outlast it by a whole visibility timeout.
+        day.wait_until(lambda: not (len(day.queue) if case.is_plain else day.count("finished_at is null")))
         return [day.queue.sent, day.calls() - BACKLOG, round(time.monotonic() - began)]
 
 

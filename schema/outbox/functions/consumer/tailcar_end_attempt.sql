@@ -85,7 +85,7 @@ begin
     elsif kind = 'busy' then
         -- A day is long enough to wait out a daily quota, and limits the harm of a wrong Retry-After header. The job waits only for
         -- the shortest pause, so that it runs as soon as an operator ends a longer one.
-        wait := least(greatest(wait, base), interval '24 hours');
+        wait := least(greatest(coalesce(wait, base), interval '1 second'), interval '24 hours');
         perform tailcar_pause(held.destination, wait, greatest(wait, cap));
     elsif kind = 'group_busy' then
         wait := least(greatest(coalesce(wait, tailcar_backoff(base, cap, held.deferred_count)), base), interval '24 hours');

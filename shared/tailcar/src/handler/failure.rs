@@ -43,7 +43,7 @@ pub enum Failure {
     /// Something that all jobs of this destination (the job's queue) need is throttled or down. The whole destination pauses, and
     /// the attempt does not count.
     Busy {
-        /// The length of the first pause. It is 2 s by default, and is kept between 2 s and a day. Until a job succeeds, each
+        /// The length of the first pause. It is 2 s by default, and is kept between 1 s and a day. Until a job succeeds, each
         /// further pause is twice as long, up to 5 min. If `after` itself is above 5 min, each pause lasts `after`.
         after: Option<Duration>,
         /// The error of the service that was busy.

@@ -211,6 +211,18 @@ async fn busy_obeys_a_long_retry_after_up_to_a_day(db: PgPool) {
     }
 }
 
+#[testkit::test(OwnSchema)]
+async fn busy_pauses_for_a_second_at_least_and_for_two_by_default(db: PgPool) {
+    for (asked, seconds) in [(Some(Duration::ZERO), 1), (Some(Duration::from_secs(1)), 1), (None, 2)] {
+        let id = queued_job(&db).await;
+
+        Bench::new(&db, &[(&id, Act::Busy(asked))]).await.consume(&[("m", body(&id, 0))]).await;
+
+        let paused = "delete from lane returning extract(epoch from paused_until - paused_at)::int";
+        assert_eq!(sqlx::query_scalar::<_, i32>(paused).fetch_one(&db).await.unwrap(), seconds);
+    }
+}
+
 /// Writers in other languages may enqueue the job before its window exists.
 #[testkit::test(OwnSchema)]
 async fn job_whose_window_is_not_there_yet_waits_for_it(db: PgPool) {
