@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 8934398527673ddc
+      SchemaHash: 3911c921987f9b04
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

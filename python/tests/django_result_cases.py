@@ -113,6 +113,7 @@ class Results(TestCase):
 
                 self.assertEqual(result.status, "SUCCESSFUL")
                 self.assertRaisesMessage(ValueError, "return value was not stored", getattr, result, "return_value")
+                self.assertEqual((status(result.id).state, status(result.id).result), ("succeeded", None))
 
     def test_only_tasks_have_results(self):
         enqueue = "select job_id from tailcar_outbox.tailcar_enqueue_job(%s, %s::jsonb, destination => 'default')"
@@ -154,6 +155,7 @@ class StepsAndParts(TestCase):
         result = enqueue_after(count_orders, parts=[part(pages, [2], size=2), part(split)], key="import")
         self.assertEqual((status(result.id).state, status(result.id).progress, len(queued())), ("waiting", (0, 3), 3))
         self.assertEqual(enqueue_after(count_orders, parts=[], key="import").id, result.id)
+        self.assertEqual(status(status(result.id).id).state, "waiting")
 
         run_queued()
         result.refresh()

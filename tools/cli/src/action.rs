@@ -110,7 +110,7 @@ impl DeadJobs {
         match &self.jobs[..] {
             [] => {
                 selection.filter =
-                    Some(RequestFilter { reason: self.reason, ..self.scope.filter(target).await? })
+                    Some(RequestFilter { reason: self.reason, ..self.scope.filter(target).await? });
             }
             [name] => match jobs::candidates(target, name).await {
                 Ok(ids) if !ids.is_empty() => {
@@ -178,7 +178,7 @@ impl WaitingJobs {
             }
             [] => {
                 selection.filter =
-                    Some(RequestFilter { state: self.state, ..self.scope.filter(target).await? })
+                    Some(RequestFilter { state: self.state, ..self.scope.filter(target).await? });
             }
             names => selection.job_ids = Some(by_name(target, names).await?),
         }

@@ -112,7 +112,7 @@ impl Wait {
         match status.state.as_str() {
             _ if !is_known? => return Err(unknown().into()),
             "succeeded" => {
-                output::line(output::escaped(status.result.as_deref().map_or("null", RawValue::get)))?
+                output::line(output::escaped(status.result.as_deref().map_or("null", RawValue::get)))?;
             }
             "cancelled" => eprintln!("The job was cancelled."),
             "dead" => {

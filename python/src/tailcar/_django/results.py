@@ -34,7 +34,7 @@ def output_of(task: Task[..., Any], returned: object) -> Output | None:
         [plain] = frameworks_of(task)[0].new_result(task, [returned], {}).args
         return Output.result(_codec.encode(json.loads(json.dumps(plain, allow_nan=False))))
     except Exception as error:
-        why = str(error) if isinstance(error, PayloadError) else f"a value of type {type(returned).__name__} is not plain JSON"
+        why = str(error) if isinstance(error, PayloadError) else f"this {type(returned).__name__} value is not plain JSON"
         return Output.result(json.dumps({UNSTORED: why}))
 
 
@@ -44,10 +44,8 @@ def return_value(result: object) -> object:
 
 
 def decode(text: str) -> Any:
-    """Takes a job's result as JSON text."""
-    if isinstance(value := return_value(json.loads(text)), Unstored):
-        raise value.error()
-    return value
+    """Takes a job's result as JSON text. One that could not be stored reads as `None`, so that the rest of a status can be read."""
+    return None if isinstance(value := return_value(json.loads(text)), Unstored) else value
 
 
 def reading(result_id: str) -> Call[dict[str, Any] | None]:

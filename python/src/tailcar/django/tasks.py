@@ -325,7 +325,8 @@ def _located(task: Task[..., Any]) -> tuple[JobType[Arguments, Any, Any], BaseDa
 
 
 def _is_id(result_id: object) -> bool:
-    return isinstance(result_id, str) and re.fullmatch(f"[0-9a-f]{{{ID_LENGTH}}}", result_id) is not None
+    """A result's id is the first half of its job's. The whole one, as in `parent_id`, names the same task."""
+    return isinstance(result_id, str) and re.fullmatch(f"([0-9a-f]{{{ID_LENGTH}}}){{1,2}}", result_id) is not None
 
 
 def _run_at(task: Task[..., Any]) -> datetime | None:

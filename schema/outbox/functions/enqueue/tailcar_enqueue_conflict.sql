@@ -17,7 +17,7 @@ begin
             else pg_catalog.format(' already exists with another %s: add the value that differs to its key', lower(difference))
         end,
         detail = pg_catalog.concat_ws(' ', id, difference),
-        hint = 'To keep the existing job without an error, use ignore_conflict in a library. '
+        hint = 'To keep the existing job without an error, use ignore_conflict in a library or in a part. '
                'For a job without a group, tailcar_try_enqueue_job does the same.';
 end
 $function$;

@@ -114,6 +114,8 @@ begin
             insert into job_artifact (job_id, artifact_key) select copy_id, original.artifact_key where original.artifact_key is not null;
         end if;
         perform tailcar_replace_part(id, copy_id) where parent is not null;
+        -- The copy does the work of a part that was cancelled with its parent, so restoring the parent must not repeat that.
+        update job_death set is_cancelled_with_parent = false where job_id = original.job_id and is_cancelled_with_parent;
         insert into job_parent
         select copy_id, coalesce(moved_to, destination), depth, counts_dead, released_at, parts, succeeded, dead, holding, cancelled, size,
                size_done
@@ -140,6 +142,7 @@ begin
         'key', key,
         'moved_to', moved_to,
         'replaces_part_of', parent,
+        'steps', (select step from job_step where job_id = original.job_id),
         'run_at', to_char(run_at at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS "UTC"'),
         'state', tailcar_state(original.status, original.enqueued_at, original.dead_reason, original.dismissed_at),
         'awaits_operator', original.dead_reason <> 'STALE' and original.dismissed_at is null,

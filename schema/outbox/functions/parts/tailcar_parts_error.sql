@@ -21,7 +21,7 @@ begin
             return format('%s[%s] is not an object', name, place);
         end if;
         select case when not kinds ? key then format('unknown field %s', to_json(left(key, 100)))
-                    when kinds ->> key = 'number' then key || ' is not a positive whole number'
+                    when kinds ->> key = 'number' then key || ' is not a positive whole number of at most 13 digits'
                     else format('%s is not a JSON %s', key, kinds ->> key)
                end
           into error

@@ -240,7 +240,7 @@ impl JobList {
         let mut jobs: Vec<_> = jobs.collect();
         match index {
             Index::Dead | Index::DeadParts | Index::Retirable | Index::Settled => {
-                jobs.sort_by_key(|job| Reverse(job.at))
+                jobs.sort_by_key(|job| Reverse(job.at));
             }
             Index::Due | Index::Parts => {
                 jobs.sort_by_key(|job| (BY_URGENCY.iter().position(|state| *state == job.state), job.at));

@@ -73,8 +73,8 @@ impl Parent {
             let reason =
                 self.dead_reason.as_ref().map(|reason| format!(" --reason {reason}")).unwrap_or_default();
             format!(
-                "It is held by {}. Fix the cause, and run `tailcar redrive --parent {job_id:.12}{reason} --all`. Or dismiss its dead \
-                 parts, and it runs without them.",
+                "It is held by {}. Fix the cause, and run `tailcar redrive --parent {job_id:.12}{reason} --all --why fixed`. Or dismiss \
+                 its dead parts, and it runs without them.",
                 plural(number(unsigned(self.holding)), "dead part")
             )
         } else if self.is_ready() {

@@ -22,6 +22,7 @@ const USE_LASTS: Duration = Duration::from_secs(10);
 
 /// The result of one call of [`admit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Admission {
     pub admitted: u64,
     /// The time after which [`admit`] should be called again even if no job changes, such as at a rate limit's next period.

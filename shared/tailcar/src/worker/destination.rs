@@ -92,8 +92,9 @@ impl Destination {
         }
         let processes = worker.status.capacity.as_ref().map_or(usize::MAX, Capacity::size);
         let name = router.destination;
-        let prefetch =
-            router.has_only_transactions().then(|| Prefetch::new(worker.transactions.permits.share_max(router.destination)));
+        let prefetch = router
+            .has_only_transactions()
+            .then(|| Prefetch::new(worker.transactions.permits.share_max(router.destination)));
         let runner = Arc::new(Runner::new(worker, router, concurrency.min(processes)));
         if runner.claims.depend_on_type() {
             source.leave_jobs_unclaimed();

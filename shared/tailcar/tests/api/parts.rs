@@ -229,11 +229,17 @@ async fn preview_says_exactly_when_an_action_releases_a_parent(db: PgPool) {
 async fn copy_of_a_dead_part_says_that_it_replaces_it_and_the_parent_waits_for_the_copy(db: PgPool) {
     let parent = parent(&db, "big", 1, "hold").await;
     end(&db, "big:1", DIES).await;
+    execute(
+        &db,
+        "insert into job_step select job_id, 2, '20', null, null, now(), gen_random_uuid() from job_death",
+    )
+    .await;
 
     let copying = preview(&db, "copy", &["big:1"]).await;
     confirm(&db, &copying).await;
     execute(&db, RELEASE).await;
 
+    assert_notes(&copying, "repeats the original's committed steps (2)");
     assert_notes(&copying, &format!("replaces the original as a part of job {parent:.12}"));
     assert_eq!(state(&db, "big").await, "waiting");
     assert_eq!(keys(&db, "parent=big").await, [format!("big:1:copy-{}", copying["action_id"])]);
@@ -361,7 +367,7 @@ mod long {
                 assert_eq!(read(db, &format!("/v1/pipeline/jobs/{parent}")).await["parts"]["total"], parts);
             };
             let list = async |db: &PgPool| {
-                assert_eq!(keys(db, &format!("parent={key}&state=dead")).await, [format!("{key}:1")])
+                assert_eq!(keys(db, &format!("parent={key}&state=dead")).await, [format!("{key}:1")]);
             };
             rows.push([rows_read(&db, read_all).await, rows_read(&db, list).await]);
         }

@@ -141,26 +141,6 @@ impl Outbox {
 }
 
 #[testkit::test(OwnSchema)]
-async fn each_problem_that_depends_on_age_is_found_under_each_kind_of_limit(db: PgPool) {
-    let outbox = Outbox::new(db, &[], &[]).await;
-    let mut wrong = Vec::new();
-    for (name, limits) in each_limit() {
-        for (kind, stream) in KINDS.into_iter().flat_map(|kind| [(kind, false), (kind, true)]) {
-            outbox.begin(&limits).await;
-
-            outbox.provoke(kind, stream).await;
-
-            let holds_others = name == "in_order" && stream && ["failing", "interrupted"].contains(&kind);
-            let found = problems(&outbox).await;
-            if found != [if holds_others { "blocked_group" } else { kind }] {
-                wrong.push(format!("{kind} under {name}, stream {stream}: {found:?}"));
-            }
-        }
-    }
-    assert_eq!(wrong, [""; 0]);
-}
-
-#[testkit::test(OwnSchema)]
 async fn long_job_is_no_problem_and_fires_no_alarm_until_it_stops_advancing(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let step =
@@ -196,5 +176,29 @@ async fn long_job_is_no_problem_and_fires_no_alarm_until_it_stops_advancing(db: 
         outbox.pass(16).await;
         assert_eq!(problems(&outbox).await, ["long_running"], "{name}");
         assert!(outbox.alarms().await.0 >= 15 * MINUTE, "{name}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[testkit::test(OwnSchema)]
+    async fn each_problem_that_depends_on_age_is_found_under_each_kind_of_limit(db: PgPool) {
+        let outbox = Outbox::new(db, &[], &[]).await;
+        let mut wrong = Vec::new();
+        for (name, limits) in each_limit() {
+            for (kind, stream) in KINDS.into_iter().flat_map(|kind| [(kind, false), (kind, true)]) {
+                outbox.begin(&limits).await;
+
+                outbox.provoke(kind, stream).await;
+
+                let holds_others = name == "in_order" && stream && ["failing", "interrupted"].contains(&kind);
+                let found = problems(&outbox).await;
+                if found != [if holds_others { "blocked_group" } else { kind }] {
+                    wrong.push(format!("{kind} under {name}, stream {stream}: {found:?}"));
+                }
+            }
+        }
+        assert_eq!(wrong, [""; 0]);
     }
 }

@@ -42,6 +42,17 @@ async fn part_that_has_had_its_only_attempt_is_not_restored(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
+async fn part_that_was_copied_while_its_parent_was_cancelled_is_not_restored(db: PgPool) {
+    let outbox = family(db, &["1", "2"], "hold").await;
+    outbox.cancel("0").await;
+    outbox.succeed(&outbox.copy("1").await).await;
+
+    outbox.reschedule("0").await;
+
+    assert_eq!(outbox.drain().await, ["2", "0"]);
+}
+
+#[testkit::test(OwnSchema)]
 async fn parent_runs_after_only_its_parts_were_cancelled(db: PgPool) {
     let outbox = family(db, &["1", "2", "3"], "hold").await;
     outbox.succeed("1").await;

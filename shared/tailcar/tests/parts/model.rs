@@ -154,6 +154,9 @@ async fn make_move(outbox: &Outbox, model: &mut Model, job: usize, choice: u32) 
         8 if model.0[job].counts_dead.is_none() => {
             let parent = model.0[job].parent.filter(|_| model.may_return(job));
             model.0[job].parent.take_if(|_| parent.is_some());
+            if matches!(state, State::Cancelled { .. }) {
+                model.0[job].state = State::Cancelled { with_parent: false };
+            }
             model.add(outbox.copy(&key).await, parent, None);
         }
         9 => {

@@ -122,7 +122,7 @@ pub enum Host {
 impl Host {
     /// Runs jobs with `handler` until `stop` is ready, and then lets the running ones end. Dropping the future is a crash.
     pub async fn run(self, db: &PgPool, handler: impl Handler + 'static, stop: impl Future<Output = ()>) {
-        self.run_on(db, pool(db, 6), handler, stop).await;
+        Box::pin(self.run_on(db, pool(db, 6), handler, stop)).await;
     }
 
     pub async fn run_on(

@@ -34,7 +34,7 @@ pub async fn chunk(tx: &mut PgConnection, job: Job<Chunk>) -> Result<(), Failure
         }
         Chunk::Snoozes => return Err(Failure::later(Some(10 * MINUTE), "not yet")),
         Chunk::AddsAnother => {
-            drop(tailcar::add_parts(tx, job.parent_id().unwrap(), [Chunk::Succeeds]).await?)
+            drop(tailcar::add_parts(tx, job.parent_id().unwrap(), [Chunk::Succeeds]).await?);
         }
         Chunk::Succeeds | Chunk::Dies => {}
     }

@@ -22,15 +22,8 @@ impl Subjects<'_> {
         functions.time_passes(STEP).await?;
         match self.case {
             Case::Producer | Case::ProducerOfParts | Case::Publisher => Ok(()),
-            Case::CancellerOfParts => self.commit_parent().await,
-            Case::RelayReleasing => {
-                self.commit_parent().await?;
-                self.run("select tailcar_cancel_parts(job_id) from job_waiting where job_type = 'subject'")
-                    .await
-            }
-            Case::ConsumerOfParts => {
-                self.commit_parent().await?;
-                functions.relay().await.map(drop)
+            Case::CancellerOfParts | Case::RelayReleasing | Case::ConsumerOfParts => {
+                self.commit_parent(functions).await
             }
             Case::Receiver => self.send_from_another_service().await,
             Case::ProducerAgain => self.commit(&["succeed", "succeed"]).await,
@@ -55,10 +48,7 @@ impl Subjects<'_> {
             }
             Case::RelayForOthers | Case::RelayOnDemand => self.publish_with_a_bad_one().await,
             Case::RelayAdmitting => self.commit_under_a_rate().await,
-            Case::ConsumerOfGroups => {
-                self.commit_in_group("group-busy-once").await?;
-                functions.relay().await.map(drop)
-            }
+            Case::ConsumerOfGroups => self.send_to_a_busy_group(functions).await,
             Case::ConsumerOfDeaths => {
                 self.commit_doomed().await?;
                 functions.relay().await.map(drop)
@@ -191,10 +181,22 @@ impl Subjects<'_> {
         self.run("update tailcar_limit set rate = 1000, period = '1 second'").await
     }
 
-    async fn commit_parent(&self) -> Result<()> {
+    async fn commit_parent(&self, functions: &mut Functions<'_>) -> Result<()> {
         let parent = family::with_parts(subject::job(&self.name(), 0, family::PARENT).into());
         parent.enqueue(&mut *self.world.db.acquire().await?).await?;
-        Ok(())
+        match self.case {
+            Case::RelayReleasing => {
+                self.run("select tailcar_cancel_parts(job_id) from job_waiting where job_type = 'subject'")
+                    .await
+            }
+            Case::ConsumerOfParts => functions.relay().await.map(drop),
+            _ => Ok(()),
+        }
+    }
+
+    async fn send_to_a_busy_group(&self, functions: &mut Functions<'_>) -> Result<()> {
+        self.commit_in_group("group-busy-once").await?;
+        functions.relay().await.map(drop)
     }
 
     async fn commit_in_group(&self, behave: &str) -> Result<()> {

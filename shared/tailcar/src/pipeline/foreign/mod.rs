@@ -168,8 +168,16 @@ pub fn check_version(description: &str) -> Result<(), Failed> {
 
 fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pipeline, Failed> {
     check_version(description)?;
-    let Description { job_types, schedules, event_queues, limits, for_workers, reserved, failure_jobs, subscriptions } =
-        serde_json::from_str(description)?;
+    let Description {
+        job_types,
+        schedules,
+        event_queues,
+        limits,
+        for_workers,
+        reserved,
+        failure_jobs,
+        subscriptions,
+    } = serde_json::from_str(description)?;
     let empty = Pipeline { event_queues, for_workers, reserved, ..Pipeline::new() };
     let mut pipeline =
         job_types.into_iter().fold(empty, |pipeline, each| with_type(pipeline, each, processes));

@@ -97,7 +97,13 @@ fn of_copy(facts: &Value, has_payload: bool) -> Vec<String> {
             "The copy replaces the original as a part of job {parent:.12}, which waits for the copy instead."
         )
     });
-    [Some(effect.as_str()), part.as_deref(), original, order, latest]
+    let steps = facts["steps"].as_u64().map(|steps| {
+        format!(
+            "The copy starts afresh, so it repeats the original's committed steps ({steps}) and writes their rows a second time. \
+             A redrive would resume at the checkpoint instead."
+        )
+    });
+    [Some(effect.as_str()), steps.as_deref(), part.as_deref(), original, order, latest]
         .into_iter()
         .flatten()
         .map(str::to_owned)

@@ -52,7 +52,7 @@ async fn parent_that_a_dead_part_holds_runs_after_either_remedy(db: PgPool) {
         let parent = text(&db, "select job_id from job_waiting").await;
         assert_eq!(
             printed(&problem),
-            format!("tailcar redrive --parent {parent:.12} --reason BAD_ROW --all")
+            format!("tailcar redrive --parent {parent:.12} --reason BAD_ROW --all --why fixed")
         );
         let worker = deploy(worker, release(&db, true)).await;
         let preview =
