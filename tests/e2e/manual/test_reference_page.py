@@ -20,6 +20,8 @@ LIMITS = {
     "a batch's run time, by default": ("template.yaml", r"# >>> times\s+ConsumerTimeout: "),
     "a payload": (f"{BASE}/job", "PAYLOAD_BYTES_MAX"),
     "a payload as PostgreSQL writes it": ("schema/outbox/functions/common", r"octet_length\(written\) <= "),
+    "a result or a checkpoint": (f"{BASE}/job", "OUTPUT_BYTES_MAX"),
+    "parents nested in each other": ("schema/outbox/functions/parts", "depth_max constant integer := "),
     "the searchable part of a key": ("schema", r"left\(key, "),
     "a group's name": (f"{BASE}/job/limit.rs", "NAME_MAX"),
     "the period of a rate, or the times of `latest`": (f"{BASE}/job/limit.rs", r"TIME_MAX: Duration = Duration::from_hours\("),
@@ -86,7 +88,8 @@ class ReferencePage(unittest.TestCase):
         self.assertEqual(documented("Environment variables"), read - DEFINED_BY_OTHERS)
 
     def test_dead_reasons_are_those_that_are_written(self):
-        written = strings(code(BASE, MARKET), after=r"permanent\(") | strings(code(f"{BASE}/handler/failure.rs"))
+        written = strings(code(BASE, MARKET), after=r"permanent\(")
+        written |= strings(code(f"{BASE}/handler/failure.rs", f"{BASE}/attempt/output.rs"))
         written |= strings(code(f"{BASE}/job/state.rs").split("impl DeadReason")[1])
         written |= strings(code(f"{BASE}/relay/classify.rs", f"{BASE}/job/bad_write.rs"), after="&str =")
         written |= set(re.findall(rf"(?:dead_reason = |tailcar_record_death\(\w+, )'({WORD})'", code(BASE, "schema")))
