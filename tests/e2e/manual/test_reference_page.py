@@ -22,7 +22,7 @@ LIMITS = {
     "a payload as PostgreSQL writes it": ("schema/outbox/functions/common", r"octet_length\(written\) <= "),
     "a result or a checkpoint": (f"{BASE}/job", "OUTPUT_BYTES_MAX"),
     "parents nested in each other": ("schema/outbox/functions/parts", "depth_max constant integer := "),
-    "the searchable part of a key": ("schema", r"left\(key, "),
+    "the searchable part of a key": ("schema/outbox/functions/enqueue/tailcar_write_job_as_owner.sql", r"left\(key, "),
     "a group's name": (f"{BASE}/job/limit.rs", "NAME_MAX"),
     "the period of a rate, or the times of `latest`": (f"{BASE}/job/limit.rs", r"TIME_MAX: Duration = Duration::from_hours\("),
     "a stored schedule's key": (SCHEDULES, r"char_length\(key\) between 1 and "),
