@@ -146,7 +146,7 @@ async fn jobs_that_a_release_cannot_read_run_after_a_rollback(db: PgPool) {
     until_true(&db, "select bool_and(status = 'RETRY') from jobs").await;
     execute(&db, HAVE_WAITED).await;
 
-    let problem = expect_problem(&db, &["missing field `number`", "Roll back"]).await;
+    let problem = expect_problem(&db, &["missing field `number`", "older or newer"]).await;
 
     let worker = deploy(worker, Service::quick().worker(&db)).await;
     until_true(&db, ALL_DONE).await;

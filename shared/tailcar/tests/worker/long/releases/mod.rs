@@ -97,7 +97,7 @@ async fn jobs_outlast_a_release_that_cannot_read_them_which_fires_the_alarm(db: 
         let words = [
             "default cannot read the payload of export jobs",
             "missing field `locale`",
-            "Roll back",
+            "older or newer",
             "writer",
         ];
         assert!(words.iter().all(|part| said.contains(part)), "{host:?}: {said}");
