@@ -32,7 +32,8 @@ pub(crate) enum Unfinished {
     BackendGone,
     /// The handler was not started, for this reason.
     Skipped(&'static str),
-    /// Like `Skipped`, but the job returns to its batch, whose consumer may sleep through the pause that has stopped it.
+    /// Like `Skipped`, but the job is due again at once and keeps its message. A consumer may thus sleep through the pause that
+    /// has stopped the job, and a worker leaves a prefetched job to others.
     PutBack(&'static str),
     /// The job's work is done, but its completion could not be written in time.
     Unrecorded(String),

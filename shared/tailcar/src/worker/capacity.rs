@@ -1,7 +1,7 @@
 //! Counts the child processes of a worker whose handlers are written in another language.
 //!
-//! The worker's destinations share the processes [fairly](super::fair_share). A destination reserves processes before it claims
-//! jobs, so that no claimed job has to wait for one.
+//! The worker's destinations share the processes [fairly](super::fair_share). A destination [reserves](super::reservation) processes
+//! before it claims jobs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

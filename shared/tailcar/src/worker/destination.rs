@@ -23,11 +23,12 @@ use tracing::warn;
 use super::capacity::{Capacity, NextStep};
 use super::claims::Taken;
 use super::context::Context;
+use super::prefetch::Prefetch;
+use super::reservation::Reservation;
 use super::runner::Runner;
 use super::slot::{Report, Slot};
 use super::source::{Done, Exchanged, Received, Room, Source};
 use super::status::{Activity, Phase};
-use super::transactions::Prefetch;
 use crate::Error;
 use crate::attempt::answer::MessageAction;
 use crate::attempt::finish::Completion;
@@ -40,7 +41,8 @@ use crate::process::telemetry::Chain;
 /// How long a finished job waits for others, so that one statement can complete them all. The wait is short, because a crash
 /// repeats every job whose completion is not written yet.
 const GATHER_TIME: Duration = Duration::from_millis(2);
-/// How long that wait may last if the jobs have completed themselves, in their own transactions, so that a crash repeats none.
+/// How long that wait may last if the jobs have completed themselves, in their own transactions, so that a crash repeats none. It
+/// also lasts so long while prefetched jobs keep the processes busy.
 const GATHER_TIME_MAX: Duration = Duration::from_millis(10);
 /// How long the destination takes no jobs after an error.
 const ERROR_BACKOFF: Backoff = Backoff { base: Duration::from_millis(100), cap: Duration::from_secs(5) };
@@ -59,6 +61,8 @@ pub(super) struct Destination {
     /// Keeps the destination from claiming many more jobs than it has connections for. It is set only if all the destination's
     /// handlers do their work in transactions.
     prefetch: Option<Prefetch>,
+    /// It is set only if the destination's handlers run in child processes.
+    reservation: Option<Reservation>,
     /// How many messages count towards `concurrency` at the moment.
     occupied: usize,
     /// The jobs that have done their work and wait to be marked as succeeded, each with the channel that tells its task the
@@ -87,21 +91,21 @@ impl Destination {
     ) -> Self {
         let (reporter, reports) = mpsc::unbounded_channel();
         worker.status.update(router.destination, |_| {});
-        if let Some(capacity) = &worker.status.capacity {
-            capacity.register(router.destination, router.reserved);
-        }
-        let processes = worker.status.capacity.as_ref().map_or(usize::MAX, Capacity::size);
-        let name = router.destination;
+        let (name, capacity) = (router.destination, worker.status.capacity.as_ref());
+        let reservation = capacity.map(|capacity| Reservation::new(capacity, name, router.reserved));
+        let processes = capacity.map_or(usize::MAX, Capacity::size);
         let prefetch = router
             .has_only_transactions()
             .then(|| Prefetch::new(worker.transactions.permits.share_max(router.destination)));
-        let runner = Arc::new(Runner::new(worker, router, concurrency.min(processes)));
+        let line = reservation.as_ref().map(|reservation| Arc::clone(&reservation.line));
+        let runner = Arc::new(Runner::new(worker, router, concurrency.min(processes), line));
         if runner.claims.depend_on_type() {
             source.leave_jobs_unclaimed();
         }
         Self {
             name,
             prefetch,
+            reservation,
             worker: Arc::clone(worker),
             runner,
             source,
@@ -150,8 +154,8 @@ impl Destination {
             let (permits, is_paused) = (&self.worker.transactions.permits, Instant::now() < self.resume_at);
             let has_waiters = permits.has_waiters(self.name);
             let (room, capacity) = (self.room(), self.worker.status.capacity.as_ref());
-            let step = capacity.map_or(NextStep::Poll(room.size()), |capacity| {
-                capacity.next_step(self.name, self.occupied, room.size())
+            let step = self.reservation.as_mut().map_or(NextStep::Poll(room.size()), |reservation| {
+                reservation.next_step(self.occupied, room.size())
             });
             let NextStep::Poll(most) = step else { return true };
             let step_changed = OptionFuture::from(
@@ -184,6 +188,16 @@ impl Destination {
     /// goes on while jobs end in quick succession and more than half of the concurrency is in use.
     async fn gather(&mut self) {
         let began = Instant::now();
+        if let Some(processes) = self.reservation.as_ref().map(Reservation::processes)
+            && self.occupied > processes
+        {
+            // Prefetched jobs keep the processes busy, so nothing can be fetched before one of them is idle.
+            while self.occupied >= processes
+                && let Ok(Some(report)) = timeout_at(began + GATHER_TIME_MAX, self.reports.recv()).await
+            {
+                self.read(report);
+            }
+        }
         let mut end = began + GATHER_TIME;
         while self.vacated > 0
             && (self.vacated < self.taken || self.occupied > self.concurrency / 4)
@@ -201,8 +215,10 @@ impl Destination {
     async fn exchange(&mut self) {
         let (done, replies): (Vec<_>, Vec<_>) = mem::take(&mut self.done).into_iter().unzip();
         let (room, since) = (self.room(), Instant::now());
-        let room = match &self.worker.status.capacity {
-            Some(capacity) => room.at_most(capacity.reserve(self.name, self.occupied, room.size())),
+        let room = match &mut self.reservation {
+            Some(reservation) => {
+                room.at_most(reservation.make_room(self.occupied, room.size(), self.source.claims_jobs()))
+            }
             None => room,
         };
         match self.exchange_while_starting(&done, room).await {
@@ -243,8 +259,16 @@ impl Destination {
         let mut unclaimed = Vec::new();
         for Received { delivery, job } in received {
             let slot = Slot::new(delivery, self.reporter.clone());
-            match job {
-                Some(job) => self.start(slot, self.runner.claims.hold(job, since.into_std())),
+            let taken = job.map(|job| self.runner.claims.hold(job, since.into_std()));
+            if let Some(reservation) = &self.reservation {
+                let Some(process) = reservation.line.try_take() else {
+                    self.jobs.spawn(Arc::clone(&self.runner).handle_prefetched(slot, taken));
+                    continue;
+                };
+                slot.set_process(Some(process));
+            }
+            match taken {
+                Some(taken) => self.start(slot, taken),
                 None => unclaimed.push(slot),
             }
         }

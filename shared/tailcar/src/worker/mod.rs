@@ -37,8 +37,8 @@
 //! | the worker's phase | none while the worker is on standby or stopping, and for a moment after an error | `status` |
 //! | permits for transactions | none while any of its jobs waits to use a connection | `transactions::permits` |
 //! | concurrency | as many as fit beside the jobs that it already has | `slot` |
-//! | prefetch | if all its handlers are transactions, only as many as will start in a moment | `transactions::prefetch` |
-//! | processes | if its handlers run in other processes, one for each that it can reserve | `capacity` |
+//! | prefetch | if all its handlers are transactions, only as many as will start in a moment | `prefetch` |
+//! | processes | if its handlers run in other processes, one for each that it can reserve, or more of quick jobs | `reservation` |
 //! | pauses, groups and rates | only the jobs that the database allows to run | `tailcar_admit` |
 //!
 //! Once a job is taken, one more rule applies: a job that may have killed a worker does not run beside any job's last attempt
@@ -52,8 +52,10 @@ mod fair_share;
 pub mod leases;
 mod metrics;
 mod options;
+mod prefetch;
 mod receiving;
 mod recorder;
+mod reservation;
 mod routes;
 mod runner;
 mod sending;

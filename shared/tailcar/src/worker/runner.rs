@@ -10,10 +10,11 @@ use tracing::{debug, warn};
 use super::claims::{Claims, Reserved, Taken};
 use super::context::Context;
 use super::leases::Hold;
+use super::reservation::Line;
 use super::slot::Slot;
 use super::transactions::Permit;
 use crate::attempt::answer::MessageAction;
-use crate::attempt::claim::{Claim, ClaimedJob};
+use crate::attempt::claim::{self, Claim, ClaimedJob};
 use crate::attempt::end::Outcome;
 use crate::attempt::finish::{self, Completion};
 use crate::attempt::{Attempt, Unfinished};
@@ -25,6 +26,8 @@ use crate::process::telemetry::Chain;
 
 /// For how long a job's steps follow each other in one slot. After that the job queues behind those that have waited meanwhile.
 const STEPS_TIME: Duration = Duration::from_secs(2);
+
+const NO_PROCESS: &str = "not started: its worker had no process for it";
 
 /// How the work on a claim has ended, as far as its message is concerned.
 enum Handled {
@@ -39,12 +42,14 @@ pub(super) struct Runner {
     pub claims: Claims,
     worker: Arc<Context>,
     router: Arc<Router>,
+    /// It is set only if the destination's handlers run in child processes.
+    line: Option<Arc<Line>>,
 }
 
 impl Runner {
-    pub fn new(worker: &Arc<Context>, router: Router, slots: usize) -> Self {
+    pub fn new(worker: &Arc<Context>, router: Router, slots: usize, line: Option<Arc<Line>>) -> Self {
         let router = Arc::new(router);
-        Self { claims: Claims::new(worker, &router, slots), worker: Arc::clone(worker), router }
+        Self { claims: Claims::new(worker, &router, slots), worker: Arc::clone(worker), router, line }
     }
 
     /// Handles one message, and keeps it hidden from other workers until its job has ended.
@@ -53,6 +58,56 @@ impl Runner {
             biased;
             () = self.run_steps(&slot, taken) => {}
             never = slot.keep_hidden(&self.worker.leases) => match never {},
+        }
+    }
+
+    /// Handles a message that has to wait for a child process. `taken` is `None` unless the job is new and has attempts to spare.
+    /// Any other job is claimed only after the wait, since a crash of the worker must not cost it an attempt that never began.
+    pub async fn handle_prefetched(self: Arc<Self>, slot: Slot, taken: Option<Taken>) {
+        let began = Instant::now();
+        let has_process = self.wait_for_process(&slot).await;
+        let taken = match taken {
+            Some(Taken::Claimed(job, hold)) => {
+                let may_start = match &self.line {
+                    _ if !has_process => Err(Unfinished::PutBack(NO_PROCESS)),
+                    Some(line) if line.has_failure_since(began) => {
+                        claim::check_standing(&*hold, &job.claim).await
+                    }
+                    _ => Ok(()),
+                };
+                if may_start.is_err() {
+                    let outcome =
+                        end(&slot, &Attempt::new(&slot.delivery.message_id, &job), &hold, may_start).await;
+                    return slot.settle(outcome.action(slot.delivery.receives));
+                }
+                Taken::Claimed(job, hold)
+            }
+            _ if has_process => self.try_claim(&slot).await.unwrap_or_else(Taken::Answered),
+            _ => Taken::Answered(MessageAction::keep_for(Duration::ZERO)),
+        };
+        self.handle_message(slot, taken).await;
+    }
+
+    async fn wait_for_process(&self, slot: &Slot) -> bool {
+        let Some(line) = &self.line else { return true };
+        let process = tokio::select! {
+            biased;
+            () = self.worker.leases.until_closing() => None,
+            process = line.take() => process,
+        };
+        let has_process = process.is_some();
+        slot.set_process(process);
+        has_process
+    }
+
+    /// Claims the job of one message. If the statement fails, the message has to be kept, since the claim may have succeeded.
+    async fn try_claim(&self, slot: &Slot) -> Result<Taken, MessageAction> {
+        match self.claims.claim(slice::from_ref(slot)).await {
+            Ok(mut taken) => taken.pop().ok_or(MessageAction::Keep),
+            Err(error) => {
+                warn!(message.id = slot.delivery.message_id, error = %Chain(&error), "failed to claim the job");
+                Err(MessageAction::after_outage(slot.delivery.receives))
+            }
         }
     }
 
@@ -78,14 +133,10 @@ impl Runner {
     /// Claims a job that has just committed a step. The step has asked for a new message, so the old one is not needed if the job
     /// cannot run here now.
     async fn claim_next_step(&self, slot: &Slot) -> Taken {
-        match self.claims.claim(slice::from_ref(slot)).await.map(|mut taken| taken.pop()) {
-            Ok(Some(taken @ (Taken::Claimed(..) | Taken::Unclaimed(_)))) => taken,
+        match self.try_claim(slot).await {
+            Ok(taken @ (Taken::Claimed(..) | Taken::Unclaimed(_))) => taken,
             Ok(_) => Taken::Answered(MessageAction::Delete),
-            // The claim may have succeeded, and then no new message is sent.
-            Err(error) => {
-                warn!(message.id = slot.delivery.message_id, error = %Chain(&error), "failed to claim the job's next step");
-                Taken::Answered(MessageAction::after_outage(slot.delivery.receives))
-            }
+            Err(action) => Taken::Answered(action),
         }
     }
 
@@ -131,11 +182,16 @@ impl Runner {
             (job.claim.run_time().clone(), job.claim.output().clone(), Instant::now());
         status.update(destination, |activity| activity.running += 1);
         let outcome = Box::pin(self.attempt(slot, *job, hold, permit)).await;
+        let run_time = run_time.get().unwrap_or_else(|| began.elapsed());
         status.update(destination, |activity| {
             activity.running -= 1;
-            let attempts = activity.attempts.entry(job_type).or_default();
-            attempts.record(outcome.label(), run_time.get().unwrap_or_else(|| began.elapsed()));
+            activity.attempts.entry(job_type).or_default().record(outcome.label(), run_time);
         });
+        match (&self.line, outcome) {
+            (Some(line), Outcome::Done) => line.record_success(run_time),
+            (Some(line), _) => line.record_failure(),
+            (None, _) => {}
+        }
         if matches!(outcome, Outcome::Done) && output.is_step() {
             return Handled::Stepped;
         }

@@ -3,11 +3,13 @@
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
 use super::leases::Leases;
+use super::reservation::Process;
 use super::source::Done;
 use crate::attempt::answer::MessageAction;
 use crate::attempt::claim::Claim;
@@ -36,11 +38,23 @@ pub(super) struct Slot {
     is_vacant: AtomicBool,
     /// Whether the statement that completed the job has also deleted its message, so that nothing is left to do for the message.
     is_deleted: AtomicBool,
+    /// The child process for the job, if its handler runs in one. It is given up with the slot.
+    process: Mutex<Option<Process>>,
 }
 
 impl Slot {
     pub fn new(delivery: Delivery, reports: mpsc::UnboundedSender<Report>) -> Self {
-        Self { delivery, reports, is_vacant: false.into(), is_deleted: false.into() }
+        Self {
+            delivery,
+            reports,
+            is_vacant: false.into(),
+            is_deleted: false.into(),
+            process: Mutex::default(),
+        }
+    }
+
+    pub fn set_process(&self, process: Option<Process>) {
+        *self.process.lock().unwrap_or_else(PoisonError::into_inner) = process;
     }
 
     /// Asks the destination's loop to complete the job with its next statement. Returns `None` if that statement fails.
@@ -95,6 +109,8 @@ impl Slot {
 
     pub fn vacate(&self) {
         if !self.is_vacant.swap(true, Ordering::Relaxed) {
+            // The loop frees the process when it reads the report, so the process has to be idle by then.
+            self.set_process(None);
             self.send(Report::Vacant);
         }
     }

@@ -1,6 +1,6 @@
 //! Hands each claimed job to an idle thread of one of the worker's processes.
 //!
-//! Each idle thread registers itself with an [`Offer`], and the worker claims only as many jobs as there are idle threads.
+//! Each idle thread registers itself with an [`Offer`], and the worker passes on only as many jobs as there are idle threads.
 //! Without `--threads` all processes are [solo](Kind::Solo), which means that each runs one job at a time, and there is only
 //! one queue of idle threads.
 //!

@@ -323,9 +323,10 @@ pub async fn standing(db: impl PgExecutor<'_>, claim: &Claim) -> Result<Standing
 /// Checks that a claimed job may still start after it has `waited`. Fails if the job was cancelled, taken over or paused
 /// meanwhile, or has expired. After a short wait the database is not asked.
 pub(crate) async fn may_start(host: &dyn Host, claim: &Claim, waited: Duration) -> Result<(), Unfinished> {
-    if waited < FRESH {
-        return Ok(());
-    }
+    if waited < FRESH { Ok(()) } else { check_standing(host, claim).await }
+}
+
+pub(crate) async fn check_standing(host: &dyn Host, claim: &Claim) -> Result<(), Unfinished> {
     match ask_standing(host, claim).await.map_err(Unfinished::blocked)? {
         Standing::Held => Ok(()),
         Standing::Paused => {

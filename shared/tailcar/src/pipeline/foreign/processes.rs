@@ -22,8 +22,8 @@ const SHARED_TRIES_MAX: u32 = 5;
 
 /// The child processes to which a worker passes its jobs if their handlers are written in another language.
 pub trait Processes: Send + Sync {
-    /// Returns the shared count of the processes that are ready for a job or are running one. The worker claims only as many jobs
-    /// as there are processes ready to run them.
+    /// Returns the shared count of the processes that are ready for a job or are running one. The worker passes on only as many
+    /// jobs as there are processes to run them.
     fn capacity(&self) -> Capacity;
 
     /// Returns how long the processes need to stop a running job.

@@ -40,6 +40,12 @@ pub(super) trait Source: Send + Sync {
     /// Keeps the source from claiming the jobs of the messages that it fetches, if it would otherwise do so.
     fn leave_jobs_unclaimed(&mut self) {}
 
+    /// Whether the source claims the new jobs that it fetches. Only then does fetching many at once save statements, and it also
+    /// means that no rate limit has counted them as started.
+    fn claims_jobs(&self) -> bool {
+        false
+    }
+
     /// Hides a message whose job's row is locked by another transaction. The wait grows with each delivery of the message.
     fn postpone_locked(&mut self, receipt: String, receives: u32);
 

@@ -175,9 +175,7 @@ impl Outbox {
         {
             asked.most = wanted;
         }
-        // Under a rate limit the statement only takes jobs, and claims none. Some of them may not have been counted
-        // against the rate yet, and `gate.sift` below must first take those out.
-        asked.may_claim = self.may_claim && !self.gate.has_rate();
+        asked.may_claim = self.claims_jobs();
         asked.after = self.next_position();
         let mut answer = asked.run(&mut *db).await?;
         self.cursor = answer.cursor.or(self.cursor);
@@ -265,6 +263,12 @@ impl Source for Outbox {
 
     fn leave_jobs_unclaimed(&mut self) {
         self.may_claim = false;
+    }
+
+    /// Under a rate limit the exchange only takes jobs. Some of them may not have been counted against the rate yet, and the gate
+    /// must first sift those out.
+    fn claims_jobs(&self) -> bool {
+        self.may_claim && !self.gate.has_rate()
     }
 
     fn settle(&mut self, receipt: String, action: MessageAction) {

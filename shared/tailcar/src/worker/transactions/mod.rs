@@ -2,10 +2,9 @@
 //!
 //! A job first needs one of the `permits`, which limit how much of the service's pool the jobs can take. Each transaction
 //! takes a connection from that pool and gives it back, so that the pool's hooks run between jobs. `sharing` runs several jobs in one
-//! transaction, and `prefetch` keeps a destination from claiming many more jobs than it has permits for.
+//! transaction.
 
 mod permits;
-mod prefetch;
 mod sharing;
 
 use std::time::{Duration, Instant};
@@ -13,7 +12,6 @@ use std::time::{Duration, Instant};
 use tracing::warn;
 
 pub(super) use self::permits::{Permit, Permits};
-pub(super) use self::prefetch::Prefetch;
 use self::sharing::Members;
 use super::leases::Hold;
 use crate::Failure;
