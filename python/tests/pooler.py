@@ -12,17 +12,23 @@ BACKEND_KEY = re.compile(rb"(?<=K\0\0\0\x0c)....", re.DOTALL)
 
 
 @contextmanager
-def in_front_of(url):
-    """Yields the proxy's URL."""
+def in_front_of(url, sessions=None):
+    """Yields the proxy's URL. For each client it adds a list to `sessions`, with what the client has sent in each round trip."""
     address = urlsplit(url)
 
     def serve(client, *_):
+        trips, last = [], None
+        if sessions is not None:
+            sessions.append(trips)
         with suppress(ConnectionError), socket.create_connection((address.hostname, address.port)) as server:
             while True:
                 source = select.select([client, server], [], [])[0][0]
                 data = source.recv(65536)
                 if not data or b"\0extra_float_digits\0" in data:
                     return
+                if source is client:
+                    trips.append(trips.pop() + data if last is client else data)
+                last = source
                 server.sendall(data) if source is client else client.sendall(BACKEND_KEY.sub(b"pool", data))
 
     with ThreadingTCPServer(("127.0.0.1", 0), serve) as proxy:

@@ -104,4 +104,4 @@ def test_job_ends_and_has_its_effect_once_wherever_its_consumer_stops(outbox, dr
             assert (job.status, effects) == (("DEAD", 0) if scenario == "permanent" else ("SUCCEEDED", 1)), f"at point {point}"
             if not is_reached:
                 break
-    assert point >= (4 if scenario == "external" else 12)
+    assert point >= (4 if scenario == "external" else 8)

@@ -66,10 +66,10 @@ def main(app: str, at_end: ExitStack) -> None:
         if is_transient:
             return
         raise
-    megabytes = _memory.unshared_peak_megabytes if fork_server and start["limits_memory"] else _memory.peak_megabytes
+    megabytes = _memory.unshared_peak_megabytes if fork_server else _memory.peak_megabytes
 
     def ready() -> Message:
-        return {"ready": {"megabytes": megabytes()}}
+        return {"ready": {"megabytes": megabytes() if start["limits_memory"] else 0}}
 
     with closing(attempts), suppress(ConnectionError):
         parent.send(ready())

@@ -1,4 +1,4 @@
-"""Measures this process's memory, which the worker compares with `--max-megabytes`."""
+"""Measures this process's memory, which the worker compares with `--max-megabytes`. That is slow after a fork."""
 
 import re
 import resource
@@ -14,10 +14,7 @@ def peak_megabytes() -> int:
 
 
 def unshared_peak_megabytes() -> int:
-    """Returns the peak memory without the pages that are shared with other processes, as they are after a fork.
-
-    Linux visits every page to compute this, so it is called only if the worker has a memory limit.
-    """
+    """Returns the peak memory without the pages that are shared with other processes, as they are after a fork."""
     summary = Path("/proc/self/smaps_rollup")
     mappings = (summary if summary.exists() else summary.with_name("smaps")).read_bytes()
     return max(peak_megabytes() - (sum(map(int, SHARED_KILOBYTES.findall(mappings))) >> 10), 0)

@@ -3,7 +3,7 @@
 import random
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Any, TypeVar
 from weakref import WeakSet
@@ -158,33 +158,25 @@ class Database:
         return False
 
     @contextmanager
-    def around_job(self, *, has_transaction: bool) -> Iterator[None]:
-        """Wraps one job, and afterwards closes the database sessions that are broken, expired or left in a transaction."""
-        with ExitStack() as at_end:
+    def around_job(self, *, has_transaction: bool, in_thread: bool) -> Iterator[None]:
+        """Wraps one job, and afterwards closes the database sessions that are broken, expired or left in a transaction.
+
+        For a job `in_thread` it leaves this object's connection alone, since the main thread uses that meanwhile.
+        """
+        with self._connection.withheld() if self._connection and not (has_transaction or in_thread) else nullcontext():
             if not has_transaction:
-                if self._connection:
-                    at_end.enter_context(self._connection.withheld())
                 with suppress(Exception):
                     self._driver._begin_external()
-            at_end.callback(self._end_job, was_lent=has_transaction)
-            yield
-
-    @contextmanager
-    def around_job_in_thread(self) -> Iterator[None]:
-        """Like `around_job`, but leaves this object's connection alone, since the main thread uses that meanwhile."""
-        with suppress(Exception):
-            self._driver._begin_external()
-        try:
-            yield
-        finally:
-            with suppress(Exception):
-                self._driver._end_job()
+            try:
+                yield
+            finally:
+                if not in_thread:
+                    self._end_job(was_lent=has_transaction)
+                with suppress(Exception):
+                    self._driver._end_job()
 
     def _end_job(self, *, was_lent: bool) -> None:
-        """Closes each session that is unfit for the next job, or that the service's settings would close after a web request.
-
-        It resets the others, and never raises.
-        """
+        """Closes the session if it is unfit for the next job, or the service's settings keep none. Otherwise resets it."""
         if (connection := self._connection) and not connection.is_ready():
             # Close a connection that a handler has left unusable. An open transaction would keep its locks until the next job.
             self.close()
@@ -196,8 +188,6 @@ class Database:
                 connection.reset()
             except Exception:
                 self.close()
-        with suppress(Exception):
-            self._driver._end_job()
 
     def close_all(self) -> None:
         """Closes this connection, and also the sessions that an ORM has opened by itself."""

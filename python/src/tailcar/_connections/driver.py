@@ -62,10 +62,10 @@ class Connection(ABC):
         return handler.isolation
 
     @contextmanager
-    def transaction(self, isolation: Isolation | None) -> Iterator[None]:
-        self.link.begin()
+    def transaction(self, isolation: Isolation | None, opening: str = "select") -> Iterator[None]:
+        """Runs the statements `opening` and then the block in a transaction, which commits unless `finish` has done so."""
         try:
-            self.set_isolation(isolation)
+            self._begin(isolation, opening)
             yield
         except BaseException:
             with suppress(libpq().Error):
@@ -73,9 +73,12 @@ class Connection(ABC):
             raise
         self.link.end("commit")
 
-    def set_isolation(self, isolation: Isolation | None) -> None:
-        if isolation:
-            self.execute(f"set transaction isolation level {isolation}")
+    def _begin(self, isolation: Isolation | None, opening: str) -> None:
+        self.link.begin(f"set transaction isolation level {isolation}; {opening}" if isolation else opening)
+
+    def finish(self, script: str) -> None:
+        """Runs the last statements of the block of `transaction`, and perhaps commits in the same round trip."""
+        self.link.finish(script, "")
 
     def execute(self, sql: str, parameters: Parameters | None = None) -> Sequence[Any]:
         """Runs one of Tailcar's own statements, and returns its first row, or an empty tuple if it has none."""
@@ -153,7 +156,7 @@ class Driver(ABC, Generic[Db]):
         """
         return
 
-    def _start(self, set_up: Callable[[Any], None]) -> None:
+    def _start(self, set_up: Callable[[Any], None], *, in_worker: bool) -> None:
         """Is called once, before this process runs its first job.
 
         `set_up` applies Tailcar's timeouts to a psycopg connection. The driver must call it for each connection that its ORM opens
@@ -205,6 +208,17 @@ class Psycopg(Driver[Any]):
 
 
 class _Plain(Connection):
+    _was_reset = False
+
+    def finish(self, script: str) -> None:
+        # Unlike an ORM's callbacks and listeners, nothing can use this session after the commit.
+        self._was_reset = self.link.finish(script, self._baseline.reset)
+
+    def reset(self) -> None:
+        if not self._was_reset:
+            super().reset()
+        self._was_reset = False
+
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         with fenced(self.link) as fence, _strays.refusing(_strays.Lent(self.identity)):
             if inspect.isawaitable(handler(job, self.link.lend(fence))):

@@ -26,14 +26,16 @@ class Baseline(NamedTuple):
 
     settings: str
     """An SQL literal with a JSON object of names and values."""
-    has_outbox: bool
+    reset: str
+    """The statement that restores this state."""
 
     @classmethod
     def read(cls, cursor: Any) -> "Baseline":
         with closing(cursor):
             cursor.execute(READ)
-            return cls(*cursor.fetchone())
+            settings, has_outbox = cursor.fetchone()
+        return cls(settings, (RESET if has_outbox else RESET_ELSEWHERE).format(settings))
 
     def restore(self, cursor: Any) -> None:
         with closing(cursor):
-            cursor.execute((RESET if self.has_outbox else RESET_ELSEWHERE).format(self.settings))
+            cursor.execute(self.reset)

@@ -23,7 +23,7 @@ from .._running import strays as _strays
 from .._running.loop import Loop
 from .orm_thread import OrmThread
 from .sessions import close, is_obsolete
-from .tenant import enter_transaction, forget_search_path, record_baseline
+from .tenant import ENTER, baselines, forget_search_path, record_baseline
 
 # Running a handler in its job's transaction relies on these undocumented attributes of Django's connection. `check_fence` refuses a
 # version of Django that lacks any of them.
@@ -38,7 +38,7 @@ class DjangoConnection(Connection):
         super().__init__(link(database.connection))
         self.database = database
         if is_obsolete(database):
-            # `Sessions.adopt` skips a session that will be closed after one job, but `enter_transaction` needs its baseline too.
+            # `Sessions.adopt` skips a session that will be closed after one job, but `transaction` needs its baseline too.
             record_baseline(database)
         self._is_withheld = False
         self._fence = Fence(self.link)
@@ -46,9 +46,11 @@ class DjangoConnection(Connection):
         """Whether `database` is unfit for further jobs: a handler's thread may still use it, or an `atomic` block was left open."""
 
     @contextmanager
-    def transaction(self, isolation: Isolation | None) -> Iterator[None]:
+    def transaction(self, isolation: Isolation | None, opening: str = "select") -> Iterator[None]:
         self._make_current()
         self._close_old_others()
+        # The host has just checked this session, and the transaction could not move to another.
+        self.database.health_check_done = True
         committed = False
         errors: list[BaseException] = []
 
@@ -62,8 +64,7 @@ class DjangoConnection(Connection):
             with ExitStack() as during_callbacks, transaction.atomic(self.database.alias):
                 # This callback is registered first, so it runs right after the commit and before the handler's own callbacks.
                 self.database.on_commit(before_callbacks)
-                self.set_isolation(isolation)
-                enter_transaction(self.database)
+                self._begin(isolation, ENTER.format(baselines[self.link.raw].settings) + opening)
                 yield
                 # Django would drop the remaining callbacks after one has failed, and the job is not run again.
                 hooks: list[Any] = self.database.run_on_commit

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from django.utils.log import AdminEmailHandler
 
 from .framework import PACKAGE, Framework
+from .signals import handlers_of
 
 
 @contextmanager
@@ -39,9 +40,4 @@ def mail_admins(record: logging.LogRecord) -> None:
 
 
 def _mail_handlers(name: str) -> list[AdminEmailHandler]:
-    logger: logging.Logger | None = logging.getLogger(name)
-    found = []
-    while logger:
-        found += [handler for handler in logger.handlers if isinstance(handler, AdminEmailHandler)]
-        logger = logger.parent if logger.propagate else None
-    return found
+    return [handler for handler in handlers_of(logging.getLogger(name)) if isinstance(handler, AdminEmailHandler)]

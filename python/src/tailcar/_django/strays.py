@@ -1,7 +1,7 @@
 """Shows `_running.strays` and `unsaved` each statement that Django is about to send."""
 
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from typing import Any
 from weakref import WeakKeyDictionary
 
@@ -17,7 +17,9 @@ from .unsaved import commits_by_hand, require_committed
 _identities: WeakKeyDictionary[Any, _strays.Identity] = WeakKeyDictionary()
 
 
-def watch_connections() -> None:
+@cache
+def watch_connections(thread: int) -> None:
+    """Watches the connections that the calling `thread` has, and all that are opened later."""
     connection_created.connect(_watch)
     for database in connections.all(initialized_only=True) if settings.configured else ():
         _watch(database)

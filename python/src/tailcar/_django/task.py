@@ -7,7 +7,9 @@ import json
 import logging
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
+from copy import deepcopy
 from dataclasses import KW_ONLY, dataclass, field, replace
+from functools import cached_property
 from typing import Any
 
 from asgiref.sync import sync_to_async
@@ -27,6 +29,7 @@ from .._running.output import Continue, Output
 from . import results as _results
 from .framework import Framework, Task, TaskResult, frameworks_of
 from .reports import mail_admins, without_error_log
+from .signals import has_receivers, shows_info
 
 log = logging.getLogger("tailcar")
 
@@ -120,23 +123,28 @@ class _Attempt:
 
     def __init__(self, task: Task[..., Any], job: Job[Arguments], db: BaseDatabaseWrapper | None, retries: bool) -> None:
         self._task, self._job, self._db, self._retries = task, job, db, retries
-        self._sender, now = type(task.get_backend()), timezone.now()
+        self._started_at, self._frameworks = timezone.now(), frameworks_of(task)
+        self._is_logged = any(shows_info(each.name) for each in self._frameworks)
+        if self._is_heard("task_started"):
+            self._in_savepoint(self._send_started, Exception)
+
+    @cached_property
+    def _results(self) -> dict[Framework, TaskResult[Any]]:
+        job, now = self._job, self._started_at
         enqueued_at = job.enqueued_at if settings.USE_TZ else timezone.make_naive(job.enqueued_at)
         values: dict[str, Any] = {"id": job.id[:ID_LENGTH], "enqueued_at": enqueued_at, "started_at": now, "last_attempted_at": now}
-        self._results = {
-            each: replace(each.running(each.new_result(task, job.payload.args, job.payload.kwargs), job.attempt), **values)
-            for each in frameworks_of(task)
+        return {
+            each: replace(each.running(each.new_result(self._task, job.payload.args, job.payload.kwargs), job.attempt), **values)
+            for each in self._frameworks
         }
-        self._in_savepoint(self._send_started, Exception)
 
     def call(self) -> Any:
-        framework, result = next(iter(self._results.items()))
-        context = [framework.base.TaskContext(task_result=result)] if self._task.takes_context else []
+        own = self._frameworks[0]
+        context = [own.base.TaskContext(task_result=self._results[own])] if self._task.takes_context else []
         # Pass copies of the arguments, since the function may change them. The `TaskResult` for `task_finished` is built from the
         # originals, and would raise if the function had put a value into them that is not JSON.
-        copied = replace(result)
         with ending_forks():
-            returned = self._task.func(*context, *copied.args, **copied.kwargs)
+            returned = self._task.func(*context, *map(deepcopy, self._job.payload.args), **deepcopy(self._job.payload.kwargs))
         if inspect.isgenerator(returned) or inspect.isasyncgen(returned):
             raise TypeError(f"task {self._task.module_path} contains `yield`, so calling it would not run its body")
         return returned
@@ -155,7 +163,7 @@ class _Attempt:
         await sync_to_async(self.succeeded)(returned)
 
     def succeeded(self, returned: object) -> None:
-        if not isinstance(returned, Continue):
+        if not isinstance(returned, Continue) and self._is_heard("task_finished"):
             self._in_savepoint(lambda: self._send_finished(Framework.succeeded, returned), BaseException)
 
     def failed(self, error: BaseException) -> None:
@@ -171,15 +179,18 @@ class _Attempt:
             except Exception as of_signal:
                 self._log(of_signal)
 
+    def _is_heard(self, signal: str) -> bool:
+        return self._is_logged or any(has_receivers(each.signals[signal]) for each in self._frameworks)
+
     def _send_started(self) -> None:
         for framework, result in self._results.items():
-            framework.signals["task_started"].send_robust(self._sender, task_result=result)
+            framework.signals["task_started"].send_robust(type(self._task.get_backend()), task_result=result)
 
     def _send_finished(self, end: Callable[..., TaskResult[Any]], outcome: object) -> None:
         for framework, result in self._results.items():
             ended = end(framework, replace(result, finished_at=timezone.now()), outcome)
             with without_error_log(framework):
-                framework.signals["task_finished"].send_robust(self._sender, task_result=ended)
+                framework.signals["task_finished"].send_robust(type(self._task.get_backend()), task_result=ended)
 
     def _in_savepoint(self, send: Callable[[], None], only_logged: type[BaseException]) -> None:
         """Calls `send`, which sends a Django signal. An exception of the class `only_logged` is logged instead of raised.

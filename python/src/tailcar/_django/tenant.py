@@ -9,8 +9,11 @@ from weakref import WeakKeyDictionary
 from django.db.backends.signals import connection_created
 
 from .._connections.session_reset import Baseline
+from .signals import has_receivers
 
-ENTER = "select pg_catalog.set_config(key, value, true) from pg_catalog.json_each_text({}) where key in ('role', 'search_path')"
+# Applies the initial role and search path to a transaction. A transaction pooler may run that on any of its server connections,
+# including one on which an earlier handler has changed those settings for the whole session.
+ENTER = "select pg_catalog.set_config(key, value, true) from pg_catalog.json_each_text({}) where key in ('role', 'search_path'); "
 
 baselines: WeakKeyDictionary[Any, Baseline] = WeakKeyDictionary()
 """The key is the driver's connection, since Django's connection object outlives its sessions."""
@@ -18,16 +21,6 @@ baselines: WeakKeyDictionary[Any, Baseline] = WeakKeyDictionary()
 
 def record_baseline(database: Any) -> None:
     baselines[database.connection] = Baseline.read(database.connection.cursor())
-
-
-def enter_transaction(database: Any) -> None:
-    """Applies the initial role and search path to the current transaction.
-
-    A transaction pooler may run this transaction on any of its server connections, including one on which an earlier handler has
-    changed those settings for the whole session.
-    """
-    with database.connection.cursor() as cursor:
-        cursor.execute(ENTER.format(baselines[database.connection].settings))
 
 
 def reset_session(database: Any) -> bool:
@@ -38,7 +31,8 @@ def reset_session(database: Any) -> bool:
     with suppress(Exception):
         baselines[database.connection].restore(database.connection.cursor())
         forget_search_path(database)
-        connection_created.send(sender=type(database), connection=database)
+        if has_receivers(connection_created):
+            connection_created.send(sender=type(database), connection=database)
         return True
     return False
 

@@ -7,7 +7,9 @@ their own way of refusing a handler's statements once its job's transaction has 
 from __future__ import annotations
 
 import importlib
+import select
 import socket
+import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache
@@ -23,6 +25,8 @@ if TYPE_CHECKING:
 IDLE, ACTIVE, IN_TRANSACTION = 0, 1, 2
 # After closing a connection, wait at most this long for the server to end its session and release its locks.
 EXIT_SECONDS = 1.0
+# A connection that was idle for longer than this is tested with a statement before a handler gets it.
+FRESH_SECONDS = 0.1
 
 
 class Link(Protocol):
@@ -37,7 +41,14 @@ class Link(Protocol):
     def cursor(self) -> Any:
         """Returns a cursor for Tailcar's own statements, which unlike a handler's may also run outside a job's transaction."""
 
-    def begin(self) -> None: ...
+    def begin(self, script: str) -> None:
+        """Begins a transaction, and runs `script` in it."""
+
+    def finish(self, script: str, afterwards: str) -> bool:
+        """Runs a transaction's last statements. If the driver can, it commits and runs `afterwards` in the same round trip.
+
+        Returns whether `afterwards` has succeeded. The caller must call `end` in any case.
+        """
 
     def end(self, how: Literal["commit", "rollback"]) -> None: ...
 
@@ -99,6 +110,13 @@ def link(raw: Any) -> Link:
 def commits_at_once(raw: Any) -> bool:
     """Whether `raw` is open, in autocommit mode and outside a transaction. A handler may have left it otherwise."""
     return bool(not raw.closed and raw.autocommit and raw.info.transaction_status == IDLE)
+
+
+def is_fresh(raw: Any, answered_at: float) -> bool:
+    """Whether `raw` needs no test: its server has only just answered, and has not closed it since, which would make it readable."""
+    with suppress(ValueError, OSError, libpq().Error):
+        return time.monotonic() - answered_at < FRESH_SECONDS and not select.select([raw.fileno()], [], [], 0)[0]
+    return False
 
 
 def close_and_wait(raw: Any, close: Callable[[], None]) -> None:

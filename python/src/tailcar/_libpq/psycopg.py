@@ -6,14 +6,16 @@ Each handler gets a `Connection` object of its own, which wraps the same libpq c
 from typing import Any, Literal
 
 import psycopg
+from psycopg import generators
+from psycopg.errors import error_from_result
 
 from .._connections.fence import Fence
 from .._errors import unsupported
-from . import ACTIVE
+from . import ACTIVE, IDLE
 
 CANCEL_SECONDS = 0.3
-# The private attributes that `LentConnection` reads or replaces.
-PRIVATE = ("_adapters", "_autocommit", "_num_transactions")
+# The private attributes that this module reads or replaces.
+PRIVATE = ("_adapters", "_autocommit", "_num_transactions", "_get_tx_start_command", "wait")
 
 
 def required_options(_: object) -> dict[str, object]:
@@ -27,11 +29,28 @@ class Link:
     def cursor(self) -> psycopg.Cursor[Any]:
         return self.raw.cursor()
 
-    def begin(self) -> None:
-        self.raw.execute("begin")
+    def begin(self, script: str) -> None:
+        # Django has turned autocommit off, and expects the `begin` with which psycopg would apply its isolation level.
+        self._run(f"{'begin' if self.raw.autocommit else self.raw._get_tx_start_command().decode()}; {script}")
+
+    def finish(self, script: str, afterwards: str) -> bool:
+        return self._run(f"{script}; commit; {afterwards}") and bool(afterwards)
 
     def end(self, how: Literal["commit", "rollback"]) -> None:
-        self.raw.execute(how)
+        if self.raw.pgconn.transaction_status != IDLE:
+            self._run(how)
+
+    def _run(self, script: str) -> bool:
+        """Raises if a statement fails, unless that follows a commit: it then returns `False`. A cursor could not tell which."""
+        with self.raw.lock:
+            self.raw.pgconn.send_query(script.encode(encoding := self.raw.info.encoding))
+            results = self.raw.wait(generators.execute(self.raw.pgconn))
+        for result in results:
+            if result.status == psycopg.pq.ExecStatus.FATAL_ERROR:
+                if any(each.command_status == b"COMMIT" for each in results):
+                    return False
+                raise error_from_result(result, encoding)
+        return True
 
     def lend(self, fence: Fence) -> psycopg.Connection[Any]:
         return LentConnection(self.raw, fence)

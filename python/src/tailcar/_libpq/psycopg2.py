@@ -75,8 +75,14 @@ class Link:
     def cursor(self) -> extensions.cursor:
         return extensions.cursor(self.raw)
 
-    def begin(self) -> None:
+    def begin(self, script: str) -> None:
         self.raw.autocommit = False
+        self.cursor().execute(script)
+
+    def finish(self, script: str, afterwards: str) -> bool:
+        # psycopg2 would not notice a commit in the script, and would then begin no transaction for the next job.
+        self.cursor().execute(script)
+        return False
 
     def end(self, how: Literal["commit", "rollback"]) -> None:
         getattr(extensions.connection, how)(self.raw)

@@ -134,7 +134,7 @@ def watch_libraries() -> type[JobSessions] | None:
     if "django.db" in sys.modules:
         from .._django.strays import watch_connections
 
-        watch_connections()
+        watch_connections(threading.get_ident())
     if "sqlalchemy.orm" not in sys.modules or sys.modules["sqlalchemy"].__version__.startswith("1."):
         return None
     from .._sqlalchemy.job_sessions import JobSessions

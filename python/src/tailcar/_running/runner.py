@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from datetime import timedelta
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
@@ -58,11 +58,11 @@ class Runner:
         pipeline: Pipeline[Any],
         parameters: Callable[[], Mapping[str, str]],
         *,
-        checks_client: bool = False,
+        in_worker: bool = False,
         loop: Loop | None = None,
     ) -> None:
         lends = any(handler.has_transaction for handler in pipeline._handlers.values())
-        self.database = Database(pipeline._driver, parameters, lends=lends, checks_client=checks_client)
+        self.database = Database(pipeline._driver, parameters, lends=lends, checks_client=in_worker)
         self._pipeline = pipeline
         self.loop = loop or Loop()
         self.loop.creators.own_packages |= {handler.package() for handler in pipeline._handlers.values()}
@@ -72,7 +72,7 @@ class Runner:
         _attempt.watch_libraries()
         if lends:
             pipeline._driver._check_packages()
-        pipeline._driver._start(self.database.set_up)
+        pipeline._driver._start(self.database.set_up, in_worker=in_worker)
 
     def close(self) -> None:
         with closing(self.database), closing(self.loop):
@@ -90,16 +90,14 @@ class Runner:
 
         The job's database sessions are closed only after the hook has exited, since the hook may use them too.
         """
-        database = self.database
-        sessions = database.around_job_in_thread() if in_thread else database.around_job(has_transaction=handler.has_transaction)
         result = AttemptResult()
         with (
             _log.about(claim),
-            sessions,
+            self.database.around_job(has_transaction=handler.has_transaction, in_thread=in_thread),
             _attempt.running(is_alone=not self.loop.is_lent, in_test=self._in_test) as attempt,
             self._pipeline._driver._around_job(),
             signalled_by(stop),
-            around(self._pipeline._hook, claim, attempt, result),
+            around(hook, claim, attempt, result) if (hook := self._pipeline._hook) else nullcontext(),
         ):
             yield result
 

@@ -1,7 +1,7 @@
 """The transaction in which a handler's rows commit with the completion of its job.
 
-The script `OPEN` runs before the handler, and `FINISH` after it. Each is sent in one round trip, and so cannot have parameters.
-Together they keep a handler from committing its rows without the completion.
+The script `OPEN` runs before the handler, and `FINISH` after it. They share their round trips with `begin` and `commit`,
+and so cannot have parameters. Together they keep a handler from committing its rows without the completion.
 """
 
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from uuid import UUID
 from .._connections.driver import Connection
 from .._errors import Permanent, sqlstate
 from .._handler import Isolation
-from .._libpq import libpq
+from .._libpq import IDLE, libpq
 from . import attempt as _attempt
 from .claim import Claim
 
@@ -32,11 +32,9 @@ FINISH = """set constraints all immediate;
             close tailcar_guard; close all;
             select pg_catalog.set_config('role', pg_catalog.current_setting('tailcar.role'), false),
                    pg_catalog.set_config('search_path', pg_catalog.current_setting('tailcar.path'), false);
-            select tailcar_outbox.{call}"""
-WITHOUT_OUTPUT = "tailcar_finish('{job_id}', '{token}')"
+            select tailcar_outbox.tailcar_finish_with('{job_id}', '{token}', {output})"""
 # Hexadecimal digits need no quoting, and mean the same whatever settings the handler has left behind.
-WITH_OUTPUT = """tailcar_finish_with('{job_id}', '{token}',
-                                     pg_catalog.convert_from(pg_catalog.decode('{output}', 'hex'), 'UTF8')::pg_catalog.jsonb)"""
+OUTPUT = "pg_catalog.convert_from(pg_catalog.decode('{}', 'hex'), 'UTF8')::pg_catalog.jsonb"
 # Makes `tailcar_finish` keep waiting if another transaction has locked the job's row. Usually it soon gives up and the job is
 # retried, but a job with `max_attempts=1` cannot be retried and would die.
 ONLY_ATTEMPT = "set local tailcar.only_attempt = '{token}'; "
@@ -55,18 +53,17 @@ def completing(connection: Connection, isolation: Isolation | None, claim: Claim
     # Parse both values to validate them, since they are formatted into SQL text.
     job_id, token = bytes.fromhex(claim.job_id).hex(), UUID(claim.token)
     idle_ms = min(max(int(idle_max.total_seconds() * 1000), 1000), SETTING_MAX)
-    with connection.transaction(isolation):
-        connection.execute(connection.local_settings + OPEN.format(token=token, idle_ms=idle_ms))
+    was_open = False
+    with connection.transaction(isolation, connection.local_settings + OPEN.format(token=token, idle_ms=idle_ms)):
         try:
             yield
             finish = ONLY_ATTEMPT + FINISH if claim.max_attempts == 1 else FINISH
-            if output := _attempt.output():
-                call = WITH_OUTPUT.format(job_id=job_id, token=token, output=output.json.encode().hex())
-            else:
-                call = WITHOUT_OUTPUT.format(job_id=job_id, token=token)
-            connection.execute(finish.format(call=call, token=token))
+            output = OUTPUT.format(stored.json.encode().hex()) if (stored := _attempt.output()) else "null"
+            was_open = connection.link.raw.info.transaction_status != IDLE
+            connection.finish(finish.format(job_id=job_id, token=token, output=output))
         except BaseException as error:
-            if _has_ended(connection):
+            # A commit that fails, as after a serialization error, ends the transaction too.
+            if not (was_open and connection.link.raw.info.transaction_status == IDLE) and _has_ended(connection):
                 raise Permanent("TRANSACTION_ENDED", ENDED) from error
             raise
 

@@ -19,6 +19,7 @@ from .._connections.login import Fetch
 from .._connections.login_guard import RETRY_SECONDS, LoginRefused
 from .._errors import CLAIM_LOST, Later, causes, sqlstate
 from .._handler import Handler, Isolation
+from .._libpq import is_fresh
 from .._pipeline import Pipeline
 from .._running import attempt as _attempt
 from .._running.claim import Claim
@@ -36,8 +37,6 @@ from .shutdown import Shutdown
 # the transaction with a serialization error. The Rust worker uses the same values.
 IDLE_MIN = timedelta(seconds=30)
 ISOLATED_LEASES = 11
-# A connection that was idle for longer than this is tested with a statement before a handler gets it.
-FRESH_SECONDS = 0.1
 RECONNECT_SECONDS = 1.0
 # `tailcar_renew` skips a job that is locked, as it is while the worker renews its lease. So this statement waits for the lock.
 EXTEND = """select tailcar_outbox.tailcar_renew(array[%(job_id)s], array[%(token)s::uuid], %(lease)s, %(lease)s)
@@ -78,7 +77,7 @@ class Attempts(Runner):
     """A connection that was idle for longer than this is closed. Opening a new one takes about a hundredth of this time."""
 
     def __init__(self, pipeline: Pipeline[Any], login: Fetch, lease: timedelta, shutdown: Shutdown) -> None:
-        super().__init__(pipeline, login, checks_client=True)
+        super().__init__(pipeline, login, in_worker=True)
         self.lease, self._shutdown = lease, shutdown
         self._connection: Connection | None = None
         self._transaction_ended_at = 0.0
@@ -111,7 +110,7 @@ class Attempts(Runner):
         try:
             if handler.has_transaction:
                 self._connect()
-            elif self._is_unused_for(self.keep_seconds):
+            elif received_at - self._transaction_ended_at > self.keep_seconds:
                 self.database.close()
             self._check_start(handler, claim)
         except LoginRefused as refused:
@@ -145,13 +144,10 @@ class Attempts(Runner):
                 return True
         return False
 
-    def _is_unused_for(self, seconds: float) -> bool:
-        return time.monotonic() - self._transaction_ended_at > seconds
-
     def _connect(self) -> None:
         if not self.database.is_open():
             self.database.open(patience=RECONNECT_SECONDS)
-        elif self._is_unused_for(FRESH_SECONDS):
+        elif not (self._connection and is_fresh(self._connection.link.raw, self._transaction_ended_at)):
             self.database.call("select", (), patience=RECONNECT_SECONDS)
         connection = self._connection = self.database.connection_to_lend()
         if connection.default_isolation is None:

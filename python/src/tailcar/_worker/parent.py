@@ -31,9 +31,10 @@ class Parent:
         self._writing = threading.Lock()
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
 
-    def receive(self) -> Message | None:
+    def receive(self, *, is_readable: bool = False) -> Message | None:
         while (end := self._received.find(b"\n")) < 0:
-            wait_for_input(self.descriptor)
+            if self._received or not is_readable:
+                wait_for_input(self.descriptor)
             if not (chunk := self.socket.recv(1 << 16)):
                 return None
             self._received += chunk

@@ -45,4 +45,4 @@ def serve(request: Message | None, attempts: Attempts, parent: Parent, clock: Si
         parent.send(ready())
         while not has_input(attempts.keep_seconds):
             attempts.database.close_all()
-        request = parent.receive()
+        request = parent.receive(is_readable=True)

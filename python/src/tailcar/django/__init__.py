@@ -22,6 +22,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from .._connections.driver import Connection, Driver
 from .._connections.login import Fetch, Login
 from .._django.connection import DjangoConnection
+from .._django.keeping import is_kept
 from .._django.login import direct_copy
 from .._django.mail_limit import MailLimit
 from .._django.orm_thread import check_asgiref, run_with_orm_in_caller
@@ -68,8 +69,8 @@ class Django(Driver[BaseDatabaseWrapper]):
     def _check_packages(self) -> None:
         check_asgiref()
 
-    def _start(self, set_up: Callable[[Any], None]) -> None:
-        self._sessions.start(set_up)
+    def _start(self, set_up: Callable[[Any], None], *, in_worker: bool) -> None:
+        self._sessions.start(set_up, in_worker=in_worker)
         self._mail_limit.install()
 
     def _follow(self, login: Login) -> None:
@@ -111,7 +112,8 @@ class Django(Driver[BaseDatabaseWrapper]):
         if self._pool and not self._sessions.is_in_main_thread():
             return not self._pool.is_connected()
         database = connections[self._using]
-        return database.connection is None or is_obsolete(database) or not database.is_usable()
+        # A session that only Tailcar has chosen to keep does not serve the async ORM, and may yet be closed.
+        return database.connection is None or is_obsolete(database) or is_kept(database) or not database.is_usable()
 
     @contextmanager
     def _around_job(self) -> Iterator[None]:
