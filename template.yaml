@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 3911c921987f9b04
+      SchemaHash: 52cf23e31b79d9e4
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

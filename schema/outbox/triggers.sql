@@ -29,11 +29,15 @@ create constraint trigger job_leaves_line after update of dead_reason, dismissed
 -- A parent's counts follow the deaths of its parts, which operators change too.
 
 create trigger part_dies after insert on job_death
-    for each row when (new.parent_id is not null)
+    referencing new table as new_deaths
     execute function tailcar_note_death();
 
-create trigger part_death_changes after update of dead_reason, dismissed_at, parent_id or delete on job_death
-    for each row when (old.parent_id is not null)
+create trigger part_death_changes after update on job_death
+    referencing old table as old_deaths new table as new_deaths
+    execute function tailcar_note_death();
+
+create trigger part_death_ends after delete on job_death
+    referencing old table as old_deaths
     execute function tailcar_note_death();
 
 -- A change of a stored schedule counts from its commit.

@@ -1,5 +1,5 @@
 -- Moves a job from the outbox to job_death, whatever it has died of, and enqueues its failure job if its type declares one. The
--- caller must have locked the row `its`. A null `error` keeps the job's last one.
+-- caller must have locked the row `its`. A null `error` keeps the job's last one. tailcar_cancel_parts_of has a short cut for many jobs.
 --
 -- by_service is given only for a cancellation, and says whether the service has asked for it. Nobody misses a cancelled or a STALE
 -- job, so neither counts as a failure.
@@ -8,19 +8,10 @@ CREATE OR REPLACE FUNCTION tailcar_record_death(its outbox, reason text, error t
  LANGUAGE plpgsql
 AS $function$
 declare
-    moment constant timestamptz := clock_timestamp();
-    dead   job_death;
+    dead constant job_death := tailcar_death_of(its, reason, error, by_service, false, clock_timestamp());
 begin
     -- The insert comes first, since tailcar_line_up may run right after the delete, and must find the job.
-    insert into job_death (job_id, destination, job_type, dead_reason, last_error, last_ending, enqueued_at, finished_at, dismissed_at,
-                           is_cancelled_by_service, attempt_count, blocked_count, deferred_count, max_attempts, max_age,
-                           awaits_max_attempts, awaits_max_age, redrive_generation, workflow_generation, turn_group, send_round, sent_at,
-                           parent_id)
-    values (its.job_id, its.destination, its.job_type, reason, coalesce(error, its.last_error), its.last_ending, its.enqueued_at,
-            moment, case when by_service is not null then moment end, by_service is true, its.attempt_count, its.blocked_count,
-            its.deferred_count, its.max_attempts, its.max_age, its.awaits_max_attempts, its.awaits_max_age, its.redrive_generation,
-            its.workflow_generation, its.turn_group, its.send_round, its.sent_at, its.parent_id)
-    returning * into dead;
+    insert into job_death select (dead).*;
     delete from outbox where job_id = its.job_id;
     if reason = 'STALE' or by_service is not null then
         return dead;

@@ -12,34 +12,61 @@ CREATE OR REPLACE FUNCTION tailcar_due_destinations(queues text[], recent interv
  SET lock_timeout TO '5s'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
+declare
+    names    constant text[] collate "C" := queues;
+    paused   text[];
+    changing text[];
+    marked   text[];
+    unmarked text[];
+    has_any  boolean;
 begin
     -- The subqueries only test whether a row exists. Their "order by" forces the planner to use the index with that order,
     -- whatever the statistics say.
+    select array(select destination from lane where destination = any(names) and paused_until > now()),
+           array(select destination from tailcar_limit where destination = any(names) and applied_until < 'infinity'),
+           array_agg(name) filter (where is_marked), array_agg(name) filter (where is_marked is null)
+      into paused, changing, marked, unmarked
+      from (select name, (select true from tailcar_bookmark where destination = name order by bookmark_id desc limit 1) as is_marked
+              from unnest(names) as name
+            offset 0) as asked;
+    -- Groups seldom have work, and one scan for all destinations shows that far sooner than a search for each. Only those with a
+    -- bookmark are left out, since the scan would read their dead rows.
+    has_any := coalesce(
+        (select true from tailcar_group_note where destination = any(unmarked) limit 1),
+        (select true from tailcar_turn where destination = any(unmarked) and wake_at <= now() order by destination, wake_at limit 1),
+        (select true
+           from tailcar_group_look
+          where destination = any(unmarked) and look_at > '-infinity' and look_at <= now()
+          order by destination, look_at
+          limit 1));
+
     return (
-        select array_agg(queue)
-          from unnest(queues) as queue
-         cross join tailcar_bookmark_of(queue) as mark
-         where exists (select from tailcar_new_notes(mark))
-            or (select true
-                  from tailcar_turn
-                 where destination = queue collate "C" and wake_at between mark.wakes_from and now()
-                 order by wake_at
-                 limit 1)
+        select array_agg(name)
+          from unnest(names) as name
+         where name = any(changing)
             -- While parts keep ending, their notes are added in batches.
-            or exists (select from job_part_note where destination = queue collate "C" and noted_at < now() - interval '100 ms')
-            or (select applied_until < 'infinity' from tailcar_limit where destination = queue collate "C")
-            or (select paused_until > now() from lane where destination = queue collate "C") is not true
-               and ((select true
-                       from tailcar_messages
-                      where destination = queue collate "C" and is_unsent and (held_until > now()) is not true
-                        and send_at between coalesce(now() - recent, '-infinity') and now()
-                      order by send_at, sequence
-                      limit 1)
-                    or (select true
-                          from tailcar_group_look
-                         where destination = queue collate "C" and look_at > '-infinity'
-                           and look_at between mark.looks_from and now()
-                         order by look_at
-                         limit 1)));
+            or (select true from job_part_note where destination = name and noted_at < now() - interval '100 ms' limit 1)
+            or name <> all(paused)
+               and (select true
+                      from tailcar_messages
+                     where destination = name and is_unsent and (held_until > now()) is not true
+                       and send_at between coalesce(now() - recent, '-infinity') and now()
+                     order by send_at, sequence
+                     limit 1)
+            or case when has_any or name = any(marked) then (
+                   select exists (select from tailcar_new_notes(mark))
+                          or (select true
+                                from tailcar_turn
+                               where destination = name and wake_at between mark.wakes_from and now()
+                               order by wake_at
+                               limit 1)
+                          or name <> all(paused)
+                             and (select true
+                                    from tailcar_group_look
+                                   where destination = name and look_at > '-infinity' and look_at between mark.looks_from and now()
+                                   order by look_at
+                                   limit 1)
+                     from tailcar_bookmark_of(name) as mark)
+               end);
 end
 $function$;

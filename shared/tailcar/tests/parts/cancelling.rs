@@ -75,3 +75,24 @@ async fn rescheduled_parent_waits_both_for_its_parts_and_for_its_time(db: PgPool
     assert_eq!(outbox.send().await, NONE);
     assert_eq!(outbox.status("0").await, "scheduled 1/1 1 0 0");
 }
+
+#[testkit::test(OwnSchema)]
+async fn cancelling_and_restoring_a_parent_leaves_no_more_notes_with_a_hundred_times_the_parts(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &[]).await;
+    let mut notes = Vec::new();
+    for (key, count) in [("1", 3), ("2", 300)] {
+        try_parent(&outbox.db, key, vec![json!({"job_type": "other"}); count].into(), "hold").await.unwrap();
+
+        outbox.cancel(key).await;
+        assert_eq!(outbox.status(key).await, format!("cancelled 0/{count} 0 0 {count}"));
+        outbox.reschedule(key).await;
+        assert_eq!(outbox.status(key).await, format!("waiting 0/{count} 0 0 0"));
+
+        notes.push(
+            outbox.text(&format!("select count(*) from job_part_note where parent_id = {}", id(key))).await,
+        );
+    }
+
+    assert_eq!(notes[0], notes[1]);
+    outbox.assert_consistent().await;
+}

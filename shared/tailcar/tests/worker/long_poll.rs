@@ -45,3 +45,20 @@ async fn worker_waits_in_the_database_after_a_job_unless_that_would_take_its_onl
         worker.stop().await;
     }
 }
+
+#[testkit::test(OwnSchema)]
+async fn poll_of_many_idle_destinations_searches_none_of_them_for_groups(db: PgPool) {
+    let poll = "select tailcar_due_destinations(array(select 'other' || generate_series(1, 200)) || '{calls}', '3 s')";
+    let searches = "select coalesce(pg_stat_get_xact_function_calls('tailcar_bookmark_of'::regproc), 0)";
+    let mut tx = db.begin().await.unwrap();
+    sqlx::query("set local track_functions = 'pl'").execute(&mut *tx).await.unwrap();
+    let due = async |db: &mut sqlx::PgConnection| {
+        let due: Option<Vec<String>> = sqlx::query_scalar(poll).fetch_one(&mut *db).await.unwrap();
+        (due, sqlx::query_scalar::<_, i64>(searches).fetch_one(db).await.unwrap() > 0)
+    };
+    assert_eq!(due(&mut tx).await, (None, false));
+
+    Call {}.key("grouped").group("acme").enqueue(&mut db.acquire().await.unwrap()).await.unwrap();
+
+    assert_eq!(due(&mut tx).await, (Some(vec!["calls".to_owned()]), true));
+}

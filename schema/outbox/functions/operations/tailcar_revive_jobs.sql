@@ -1,0 +1,66 @@
+-- Does the work of tailcar_revive for many jobs, in their order. The arrays have an element for each. The caller must also hold the
+-- parents of those that are parts.
+CREATE OR REPLACE FUNCTION tailcar_revive_jobs(job_ids text[], due_ats timestamp with time zone[], send_froms timestamp with time zone[])
+ RETURNS void
+ LANGUAGE plpgsql
+ SET plan_cache_mode TO 'force_generic_plan'
+ SET enable_seqscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+declare
+    parents text[];
+    events  text[];
+    event   text collate "C";
+begin
+    with dead as (
+        delete from job_death
+         using unnest(job_ids, due_ats, send_froms) with ordinality as asked (id, due_at, send_from, place)
+         where job_id = any(array[id collate "C"])
+        returning job_death.*, due_at, send_from, place
+    ), revived as (
+        insert into outbox (job_id, destination, job_type, ordering_key, trace_header, payload_bytes, is_failure_job, has_window, created_at,
+                            enqueued_at, next_attempt_at, max_attempts, max_age, awaits_max_attempts, awaits_max_age, last_ending,
+                            turn_group, is_parked, send_at, send_round, redrive_generation, workflow_generation, parent_id, part_size,
+                            is_parent, step)
+        select dead.job_id, dead.destination, dead.job_type, ordering_key, trace_header, payload_bytes, death is not null,
+               dataset is not null, created_at,
+               -- Its age counts from when its message is sent: a slow redrive must not let it expire.
+               send_from, due_at, max_attempts, max_age, awaits_max_attempts, awaits_max_age,
+               case when last_ending = 'process' then last_ending end,
+               turn_group, turn_group is not null,
+               case when turn_group is null and dead.job_type <> 'tailcar-event' then send_from end,
+               send_round + 1, redrive_generation + 1,
+               -- A service such as Temporal recognises a repeated start by the workflow's id, which ends in this number. So the job
+               -- gets a new one only if it has certainly started no workflow: the id belongs to a workflow with other input, or the
+               -- service has refused the job's only try with it.
+               case when dead_reason = 'WORKFLOW_CONFLICT'
+                         or dead_reason = 'WORKFLOW_REFUSED' and attempt_count + blocked_count + deferred_count = 1
+                            and workflow_generation = redrive_generation
+                    then redrive_generation + 1
+                    else workflow_generation
+               end,
+               job.parent_id, part_size, (select true from job_parent where job_id = dead.job_id) is not null,
+               coalesce((select step from job_step where job_id = dead.job_id), 0)
+          from dead
+         cross join lateral (select * from job where job_id = dead.job_id offset 0) as job
+         order by place
+        returning job_id, job_type, is_parent
+    )
+    select array(select job_id from revived where is_parent), array(select job_id from revived where job_type = 'tailcar-event')
+      into parents, events;
+    if parents <> '{}' then
+        perform tailcar_restore_parts(job_id) from job_parent where job_id = any(parents) and released_at is null;
+    end if;
+
+    foreach event in array events loop
+        update integration_event
+           set (status, send_round, attempt_count, dead_reason, last_error) = ('NEW', send_round + 1, 0, null, null),
+               -- tailcar_raise_floor relies on this not being in the past.
+               next_attempt_at = greatest(send_froms[array_position(job_ids, event)], clock_timestamp())
+         where event_id = event and (status = 'DEAD') is true;
+        if not found then
+            perform tailcar_record_death(outbox, 'UNSENDABLE', 'EMPTY_BODY: the event has been deleted') from outbox where job_id = event;
+        end if;
+    end loop;
+end
+$function$;
