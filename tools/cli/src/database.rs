@@ -63,7 +63,8 @@ impl Database {
             None if Self::is_configured() => Arc::new(Login::from_environment(&account.load().await)?),
             None => return Err(format!("DATABASE_URL is not set: {EXPORT_URL}").into()),
         };
-        Ok(Self { keeper: Arc::new(Keeper::new(pool::lazy(source.initial(), 2), source)), url })
+        let pool = pool::lazy_without_jit(source.initial(), 2);
+        Ok(Self { keeper: Arc::new(Keeper::new(pool, source)), url })
     }
 
     fn pool(&self) -> &PgPool {

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use crate::Error;
 use crate::fault::FaultPoint;
 use crate::job::values::unsigned;
-use crate::monitor::gauges::COUNT_MAX;
+use crate::monitor::gauges::{self, COUNT_MAX};
 use crate::relay::classify::UNKNOWN_DESTINATION;
 
 /// How many dead jobs are checked for a copy that has succeeded. Jobs are copied one at a time, so this concerns only small causes.
@@ -55,8 +55,10 @@ impl Cause {
 /// first.
 ///
 /// In an outage, the planner's statistics still promise almost no dead jobs, and it would read or sort all of them. To keep it on
-/// the index, the statement uses `order by 1 limit 1` in place of `min()`, and hides its limit in a subquery.
+/// the index, the statement uses `order by 1 limit 1` in place of `min()`, and hides its limit in a subquery. That makes it look
+/// costly enough for JIT compilation, which would take fifty times as long as running it.
 pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
+    let mut tx = gauges::begin(db).await?;
     let rows = sqlx::query!(
         r#"
         -- pipeline::causes
@@ -101,9 +103,10 @@ pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
         "#,
         COUNT_MAX,
     )
-    .fetch_all(db)
+    .fetch_all(&mut *tx)
     .fault_point("pipeline::causes")
     .await?;
+    gauges::end(tx).await?;
     let causes = rows.into_iter().map(|row| Cause {
         cause: row.cause,
         destination: row.destination,

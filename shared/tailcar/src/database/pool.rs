@@ -16,6 +16,7 @@ use sqlx::{Connection, PgConnection, PgPool, Row};
 
 use super::login;
 use super::pooled::Pooled;
+use super::pooler::IS_DIRECT;
 pub use super::url::parse;
 use super::watchdog::within;
 use crate::Error;
@@ -75,6 +76,16 @@ pub fn lazy(options: PgConnectOptions, max_connections: u32) -> PgPool {
     checked(max_connections).connect_lazy_with(named(options))
 }
 
+/// Like [`lazy`], but turns JIT compilation off in each session that no pooler shares. It sets no timeout, so it suits the CLI.
+pub fn lazy_without_jit(options: PgConnectOptions, max_connections: u32) -> PgPool {
+    checked(max_connections)
+        .after_connect(|connection, _| {
+            let set = format!("select set_config('jit', 'off', false) where {IS_DIRECT}");
+            Box::pin(async { sqlx::raw_sql(sqlx::AssertSqlSafe(set)).execute(connection).await.map(drop) })
+        })
+        .connect_lazy_with(named(options))
+}
+
 /// The setting that marks a session as one that no pooler shares. The test for that works only until a handler changes a setting.
 #[cfg(feature = "lambda")]
 const DIRECT: &str = "tailcar.is_direct";
@@ -108,8 +119,6 @@ impl SessionLimits {
     }
 
     fn statement(self) -> String {
-        use super::pooler::IS_DIRECT;
-
         let limits =
             SESSION.map(|(name, value)| format!("set_config('{name}', '{value}', false)")).join(", ");
         match self {

@@ -222,3 +222,16 @@ async fn copy_and_deletion_say_why_they_do_less_than_was_asked(db: PgPool) {
     let silent: Vec<_> = said.iter().filter(|(said, words)| !said.contains(words)).collect();
     assert!(silent.is_empty(), "{silent:#?}");
 }
+
+#[testkit::test(OwnSchema)]
+async fn action_runs_without_jit_although_the_login_has_it(db: PgPool) {
+    let url = outbox_with(&db, 1).await;
+    let record = "alter table tailcar_outbox.operator_action add jit text default current_setting('jit')";
+    sqlx::query(record).execute(&db).await.unwrap();
+
+    let cancel = "cancel --destination mail --state queued --why unwanted --yes";
+    assert_says(tailcar(&format!("{url}&options[jit]=on"), cancel), 0, "cancelled");
+
+    let without = "select count(*) from tailcar_outbox.operator_action where not dry_run and jit = 'off'";
+    assert_eq!(count(&db, without).await, 1);
+}
