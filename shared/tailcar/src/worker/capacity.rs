@@ -4,23 +4,21 @@
 //! before it claims jobs.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 
-use super::fair_share::FairShare;
+use super::fair_share::Survey;
+use super::watched_share::WatchedShare;
 
 /// Counts the processes that are ready for a job or run one.
 #[derive(Clone, Default)]
-pub struct Capacity(watch::Sender<State>);
-
-#[derive(Default)]
-struct State {
-    processes: FairShare,
+pub struct Capacity {
+    processes: WatchedShare,
     /// How many processes there are once all have started.
     size: usize,
     /// Why no child process takes jobs.
-    trouble: Option<String>,
+    trouble: Arc<Mutex<Option<String>>>,
     solo: Option<Arc<SoloProcesses>>,
 }
 
@@ -44,49 +42,48 @@ pub(super) enum NextStep {
 impl Capacity {
     /// Creates the capacity of `size` processes, of which none is ready yet.
     pub fn of(size: usize) -> Self {
-        Self(watch::Sender::new(State { size, ..State::default() }))
+        Self { size, ..Self::default() }
     }
 
     /// Has the worker claim a job of one of `job_types` only when one of `count` further processes is free for it.
     #[must_use]
     pub fn with_solo_processes(self, count: usize, job_types: impl Iterator<Item = String>) -> Self {
         let solo = SoloProcesses { job_types: job_types.collect(), count, free: Semaphore::new(count) };
-        self.0.send_modify(|state| state.solo = Some(Arc::new(solo)));
-        self
+        Self { solo: Some(Arc::new(solo)), ..self }
     }
 
     pub(super) fn solo_processes(&self) -> Option<Arc<SoloProcesses>> {
-        self.0.borrow().solo.clone()
+        self.solo.clone()
     }
 
     pub(super) fn size(&self) -> usize {
-        self.0.borrow().size
+        self.size
     }
 
     /// Adds a child process that is ready for a job. It counts until the returned guard is dropped, so keep the guard until the
     /// process has ended its job.
     pub fn add(&self) -> CapacityGuard {
-        self.0.send_modify(|state| state.processes.total += 1);
-        CapacityGuard(self.clone())
+        self.processes.change(|processes| processes.total += 1);
+        CapacityGuard(self.processes.clone())
     }
 
     /// Returns once a process is ready.
     pub async fn until_any(&self) {
-        drop(self.0.subscribe().wait_for(|state| state.processes.total > 0).await);
+        self.processes.until(|survey| survey.share.total > 0).await;
     }
 
     /// Sets what the health check says while no process takes jobs, or clears it.
     pub fn set_trouble(&self, why: Option<String>) {
-        self.0.send_modify(|state| state.trouble = why);
+        *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = why;
     }
 
     pub(super) fn trouble(&self) -> Option<String> {
-        self.0.borrow().trouble.clone()
+        self.trouble.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub(super) fn register(&self, destination: &'static str, reserved: usize) {
-        self.0.send_modify(|state| {
-            let usage = state.processes.usage_mut(destination);
+        self.processes.change(|processes| {
+            let usage = processes.usage_mut(destination);
             (usage.held, usage.reserved) = (0, reserved);
         });
     }
@@ -94,54 +91,60 @@ impl Capacity {
     /// Returns whether a destination should wait for messages or reserve child processes. Its jobs use `occupied` processes, and
     /// it has room for `wanted` more jobs. Any processes that it has reserved beyond `occupied` are freed.
     pub(super) fn next_step(&self, destination: &'static str, occupied: usize, wanted: usize) -> NextStep {
-        self.0.send_if_modified(|state| {
-            let usage = state.processes.usage_mut(destination);
-            let before = *usage;
+        self.processes.change(|processes| {
+            let usage = processes.usage_mut(destination);
             (usage.held, usage.waiting) = (occupied, usage.waiting.min(wanted));
-            *usage != before
-        });
-        self.0.borrow().next_step(destination, wanted)
+            NextStep::of(&processes.survey(), destination, wanted)
+        })
     }
 
-    pub(super) async fn until_next_step_changes(&self, destination: &str, wanted: usize, step: NextStep) {
-        drop(self.0.subscribe().wait_for(|state| state.next_step(destination, wanted) != step).await);
+    /// A poll for another number of messages is no change, or each job would wake all idle destinations.
+    pub(super) async fn until_next_step_changes(
+        &self,
+        destination: &'static str,
+        wanted: usize,
+        step: NextStep,
+    ) {
+        let has_changed =
+            move |survey: &Survey| match (step, NextStep::of(survey, destination, wanted.min(1))) {
+                (NextStep::Poll(1..), NextStep::Poll(1..)) => false,
+                (before, now) => before != now,
+            };
+        self.processes.until(has_changed).await;
     }
 
     /// Reserves up to `wanted` more child processes for a destination that already uses `occupied`, and returns how many it got.
     /// If it gets none, it is recorded as waiting, and so competes for the next process that becomes free.
     pub(super) fn reserve(&self, destination: &'static str, occupied: usize, wanted: usize) -> usize {
-        let mut granted = 0;
-        self.0.send_modify(|State { processes, .. }| {
+        self.processes.change(|processes| {
             processes.usage_mut(destination).held = occupied;
-            granted = processes.grant(destination, wanted);
+            let granted = processes.grant(destination, wanted);
             processes.usage_mut(destination).waiting = usize::from(granted == 0 && wanted > 0);
-        });
-        granted
+            granted
+        })
     }
 }
 
-impl State {
-    fn next_step(&self, destination: &str, wanted: usize) -> NextStep {
-        let is_waiting = self.processes.usage(destination).waiting > 0;
-        match (self.processes.available(destination, wanted), is_waiting) {
-            (0, true) => NextStep::Poll(0),
-            (_, true) => NextStep::Reserve,
+impl NextStep {
+    fn of(processes: &Survey, destination: &str, wanted: usize) -> Self {
+        let is_waiting = processes.share.usage(destination).waiting > 0;
+        match (processes.available(destination, wanted), is_waiting) {
+            (0, true) => Self::Poll(0),
+            (_, true) => Self::Reserve,
             // No process is available, but this destination uses fewer than another, and so could get the next free one. It polls
             // for one message, to find out whether it has work and should join the wait.
-            (0, false) if self.processes.holds_fewer_than_another(destination) => {
-                NextStep::Poll(wanted.min(1))
-            }
-            (available, false) => NextStep::Poll(available),
+            (0, false) if processes.holds_fewer_than_another(destination) => Self::Poll(wanted.min(1)),
+            (available, false) => Self::Poll(available),
         }
     }
 }
 
 /// A guard that makes one process count towards the [`Capacity`] until it is dropped.
-pub struct CapacityGuard(Capacity);
+pub struct CapacityGuard(WatchedShare);
 
 impl Drop for CapacityGuard {
     fn drop(&mut self) {
-        self.0.0.send_modify(|state| state.processes.total -= 1);
+        self.0.change(|processes| processes.total -= 1);
     }
 }
 

@@ -9,6 +9,7 @@
 //! turn.
 
 use std::collections::BTreeMap;
+use std::mem;
 
 #[derive(Default)]
 pub(super) struct FairShare {
@@ -40,42 +41,35 @@ impl FairShare {
         self.usage.entry(destination).or_default()
     }
 
-    /// The most connections or processes that `destination` can hold.
-    pub fn share_max(&self, destination: &str) -> usize {
-        let reserved: usize = self.others(destination).map(|other| other.reserved).sum();
-        self.total
-            .saturating_sub(reserved + self.spare(destination))
-            .max(self.usage(destination).reserved)
-            .max(1)
-    }
-
-    pub fn holds_fewer_than_another(&self, destination: &str) -> bool {
-        let held = self.usage(destination).held;
-        self.usage.values().any(|other| other.held > held)
-    }
-
-    /// How many of the `wanted` connections or processes `destination` could take now.
-    pub fn available(&self, destination: &str, wanted: usize) -> usize {
-        let own = self.usage(destination);
-        let free = self.total.saturating_sub(self.usage.values().map(|each| each.held).sum());
-        let kept: usize =
-            self.others(destination).map(|other| other.reserved.saturating_sub(other.held)).sum();
-        let rivals = self.others(destination).filter(|other| other.waiting > 0);
-        let first_rival = rivals.map(|rival| (rival.held, rival.last_grant)).min();
-        let spare = self.spare(destination);
-        let may_take = |taken: &usize| {
-            let held = own.held + taken;
-            held < own.reserved
-                || free - taken > kept + spare.min(held)
-                    && first_rival.is_none_or(|rival| (held, own.last_grant) <= rival)
+    /// Sums up what all destinations hold and wait for. Each question to the result then takes no longer with many destinations.
+    pub fn survey(&self) -> Survey<'_> {
+        let mut survey = Survey {
+            share: self,
+            free: self.total,
+            kept: 0,
+            most_held: 0,
+            unreserved: 0,
+            first_waiting: [None; 2],
         };
-        (0..free.min(wanted)).take_while(may_take).count()
+        for (name, usage) in &self.usage {
+            survey.free = survey.free.saturating_sub(usage.held);
+            survey.kept += usage.kept();
+            survey.most_held = survey.most_held.max(usage.held);
+            survey.unreserved += usize::from(usage.reserved == 0);
+            let mut turn = (usage.waiting > 0).then_some(((usage.held, usage.last_grant), *name));
+            for first in &mut survey.first_waiting {
+                if first.is_none() || turn.is_some() && turn < *first {
+                    mem::swap(first, &mut turn);
+                }
+            }
+        }
+        survey
     }
 
-    /// Gives `destination` as many of the `wanted` connections or processes as are [available](Self::available) to it, and
+    /// Gives `destination` as many of the `wanted` connections or processes as are [available](Survey::available) to it, and
     /// returns how many.
     pub fn grant(&mut self, destination: &'static str, wanted: usize) -> usize {
-        let granted = self.available(destination, wanted);
+        let granted = self.survey().available(destination, wanted);
         if granted > 0 {
             self.grants += 1;
             let (last_grant, usage) = (self.grants, self.usage_mut(destination));
@@ -83,15 +77,61 @@ impl FairShare {
         }
         granted
     }
+}
+
+impl Usage {
+    /// How many of its reserved units the destination does not hold.
+    fn kept(self) -> usize {
+        self.reserved.saturating_sub(self.held)
+    }
+}
+
+/// A destination's place among those that wait: how many units it holds, and its last grant. The lowest is served first.
+type Turn = (usize, u64);
+
+pub(super) struct Survey<'a> {
+    pub share: &'a FairShare,
+    free: usize,
+    /// How many units are reserved and not held.
+    kept: usize,
+    most_held: usize,
+    /// How many destinations have reserved nothing.
+    unreserved: usize,
+    /// Two, so that the first has a rival to compare with.
+    first_waiting: [Option<(Turn, &'static str)>; 2],
+}
+
+impl Survey<'_> {
+    /// The most connections or processes that `destination` can hold.
+    pub fn share_max(&self, destination: &str) -> usize {
+        let own = self.share.usage(destination).reserved;
+        let reserved: usize = self.share.usage.values().map(|each| each.reserved).sum();
+        self.share.total.saturating_sub(reserved - own + self.spare(destination)).max(own).max(1)
+    }
+
+    pub fn holds_fewer_than_another(&self, destination: &str) -> bool {
+        self.share.usage(destination).held < self.most_held
+    }
+
+    /// How many of the `wanted` connections or processes `destination` could take now.
+    pub fn available(&self, destination: &str, wanted: usize) -> usize {
+        let own = self.share.usage(destination);
+        let (kept, spare) = (self.kept - own.kept(), self.spare(destination));
+        let first_rival = self.first_waiting.iter().flatten().find(|(_, name)| *name != destination);
+        let may_take = |taken: &usize| {
+            let held = own.held + taken;
+            held < own.reserved
+                || self.free - taken > kept + spare.min(held)
+                    && first_rival.is_none_or(|(rival, _)| (held, own.last_grant) <= *rival)
+        };
+        (0..self.free.min(wanted)).take_while(may_take).count()
+    }
 
     /// Returns how many connections or processes `destination` leaves to those that hold none: one, unless all others have reserved
     /// their own.
     fn spare(&self, destination: &str) -> usize {
-        usize::from(self.others(destination).any(|other| other.reserved == 0))
-    }
-
-    fn others(&self, destination: &str) -> impl Iterator<Item = &Usage> {
-        self.usage.iter().filter(move |(name, _)| **name != destination).map(|(_, usage)| usage)
+        let is_unreserved = self.share.usage.get(destination).is_some_and(|own| own.reserved == 0);
+        usize::from(self.unreserved > usize::from(is_unreserved))
     }
 }
 
@@ -116,7 +156,7 @@ mod tests {
     fn last_unit_is_for_a_destination_without_one_and_a_free_one_for_that_with_the_fewest() {
         let mut share = FairShare { total: 5, ..FairShare::default() };
         share.usage_mut("a");
-        assert_eq!(share.available("a", 9), 5);
+        assert_eq!(share.survey().available("a", 9), 5);
         share.usage_mut("b");
         assert_eq!((share.grant("a", 9), share.grant("b", 9)), (4, 1));
 
@@ -131,7 +171,7 @@ mod tests {
         let mut share = FairShare { total: 5, ..FairShare::default() };
         share.usage_mut("urgent").reserved = 2;
         share.usage_mut("a");
-        assert_eq!((share.share_max("a"), share.available("a", 9)), (3, 3));
+        assert_eq!((share.survey().share_max("a"), share.survey().available("a", 9)), (3, 3));
 
         assert_eq!(["a", "b", "c", "d"].map(|name| share.grant(name, 1)), [1, 1, 1, 0]);
         share.usage_mut("d").waiting = 1;

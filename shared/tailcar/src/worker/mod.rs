@@ -66,6 +66,7 @@ mod status;
 mod supervisor;
 mod transactions;
 pub(crate) mod upkeep;
+mod watched_share;
 
 use std::fmt;
 use std::pin::pin;
