@@ -81,7 +81,7 @@ class JobRequest:
         fields: dict[str, object] = {
             "job_type": self._job_type,
             "destination": self._destination,
-            **({"job_id": _random_id()} if self._key is None else {"identity": {"key": self._key}}),
+            **({"job_id": _random_id()} if self._key is None else {"key": self._key}),
             "max_attempts": self._max_attempts,
             "max_age_seconds": self._max_age,
             "group": self._group,
@@ -93,9 +93,6 @@ class JobRequest:
         spliced = f'"unset_fields": {self._unset_fields}, ' if self._unset_fields else ""
         if is_part:
             fields |= {"size": self._size, "ignore_conflict": self._ignores_conflict}
-            # A conflict's message names the part by this field.
-            if fields.pop("identity", None):
-                fields["key"] = self._key
         if self._parts is not None:
             fields["dead_parts"] = self._dead_parts
             spliced += f'"parts": [{", ".join(part._json(is_part=True) for part in self._parts)}], '
