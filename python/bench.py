@@ -36,16 +36,16 @@ PROCESSES = int(os.environ.get("PROCESSES", "4"))
 INSERT = "insert into effect (number) values (%s)"
 SPAN = """select extract(epoch from times[2] - times[1])::float8
             from (select percentile_disc(array[0.1, 0.9]) within group (order by written_at) as times from effect) as found"""
-# Without CONN_MAX_AGE each of Django's tasks connects anew, and so takes much longer.
+# Without CONN_MAX_AGE Celery connects anew for each of Django's tasks, and so takes much longer.
 TASKS = JOBS // 4
 SLOTS = 200
 CONNECTIONS = "select count(*) from pg_stat_activity where backend_type = 'client backend' and application_name <> 'bench'"
 # Which of Tailcar's figures is divided by whose, and the goal for that ratio.
 GOALS = [
     ("megabytes", "Tailcar, a large Django", "Celery, a large Django", "at most 1.1"),
-    ("rate", "Tailcar, external", "Celery", "at least 1.1"),
-    ("rate", "Tailcar, transaction", "Celery", "at least 0.7"),
-    ("rate", "Tailcar, Django, CONN_MAX_AGE=600", "Celery, Django, CONN_MAX_AGE=600", "at least 1.0"),
+    ("rate", "Tailcar, external", "Celery", "at least 2"),
+    ("rate", "Tailcar, transaction", "Celery", "at least 1.2"),
+    ("rate", "Tailcar, Django, CONN_MAX_AGE=600", "Celery, Django, CONN_MAX_AGE=600", "at least 1.2"),
     ("rate", "Tailcar, external", "Procrastinate, 8 jobs in each process", "at least 1.5"),
     *(
         (figure, f"Tailcar, waiting, {kind}", peer, goal)
@@ -136,7 +136,7 @@ def fill_celery() -> None:
 def in_django(queue: str, flags: str, models: int = 0, max_age: int = 0) -> Entrant:
     variables = f"env PYTHONPATH=src:bench_service QUEUE={queue} CONN_MAX_AGE={max_age}"
     manage = "python bench_service/manage.py"
-    jobs = JOBS if max_age else TASKS
+    jobs = JOBS if max_age or (queue == "Tailcar" and not models) else TASKS
     enqueue = [*f"{variables} {manage} shell -v0 -c".split(), f"from shop.tasks import enqueue; list(map(enqueue, range({jobs})))"]
     worker = f"{manage} tailcar worker --preload" if queue == "Tailcar" else f"celery --app=shop worker {ALONE}"
     return Entrant(partial(subprocess.check_call, enqueue), [f"{variables} MODELS={models} {worker} {flags}"], jobs)
