@@ -11,8 +11,8 @@ from playwright.sync_api import Page
 from tools.stack.paths import HOME
 from tools.stack.say import Failed, run_logged
 
-VERSION = "4.14.1"
-SHA512 = "FHfa+lmNjQZfJz1q8wKqIDwC6DExcHt/pkjNQb09a3NPjCKg2rhu5qb2S4r76ASyFNNtuFooJpZe37OgudVGtQ=="
+VERSION = "4.14.2"
+SHA512 = "POyDiMUcBlYvKLxbdT37keTrHmXPypL5mdSbI3teL1D0hVD4WyRkz/qSZ8xgS+xnHf10W2cd1Ss6VzMWX7cVWA=="
 
 
 def violations(page: Page) -> list[str]:
@@ -29,7 +29,7 @@ def _source() -> str:
     package = HOME / f"axe-core-{VERSION}.tgz"
     if not package.exists():
         if not shutil.which("npm"):
-            raise Failed("npm is missing: apt-get install npm")
+            raise Failed("npm is missing: install Node.js 26")
         run_logged(["npm", "pack", f"axe-core@{VERSION}"], HOME / "logs/axe.log", cwd=HOME)
     if hashlib.sha512(package.read_bytes()).digest() != base64.b64decode(SHA512):
         raise Failed(f"{package} does not have the pinned checksum; delete it and try again")
