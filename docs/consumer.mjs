@@ -1,4 +1,4 @@
-// A consumer for Node, as a Lambda function. docs/protocol.md explains it.
+// A consumer for Node.js 26, as a Lambda function. docs/protocol.md explains it.
 
 import { setTimeout } from "node:timers/promises";
 import { inspect } from "node:util";
@@ -84,8 +84,7 @@ async function lend(client, job) {
   // Ahead of pg's own listener, which sends the next statement.
   client.connection.prependListener("readyForQuery", watch);
   try {
-    const handle = handlers[job.job_type];
-    await Promise.resolve().then(() => handle(job, db)).finally(() => (isLent = false));
+    await Promise.try(handlers[job.job_type], job, db).finally(() => (isLent = false));
     await client.query("set constraints all immediate; reset role; reset search_path; release tailcar_handler");
   } catch (error) {
     const probe = client.query("rollback to tailcar_handler").then(() => null, (error) => error);
@@ -136,6 +135,5 @@ function describe(error) {
 
 // An integer that a number would round arrives as text, as pg's bigint does.
 function parse(json) {
-  const keep = (token) => (/^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token);
-  return JSON.parse(json.replace(/"(?:[^"\\]|\\.)*"|[-\d.]+/g, keep));
+  return JSON.parse(json, (_, value, { source }) => (/^-?\d+$/.test(source) && !Number.isSafeInteger(value) ? source : value));
 }
