@@ -42,7 +42,7 @@ jobs:
     name: ${{ matrix.command }}
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests kill processes, and somebody has to reap them. PostgreSQL and Chromium need shared memory.
       options: --init --shm-size=1g
     timeout-minutes: 120
@@ -62,7 +62,10 @@ jobs:
         with:
           shared-key: ${{ startsWith(matrix.command, '.ci/run') && matrix.command || '.ci/run deploys' }}
           save-if: ${{ startsWith(matrix.command, '.ci/run') && github.ref == 'refs/heads/main' }}
-      - run: .ci/install chromium npm
+      - run: .ci/install chromium
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -93,7 +96,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.12"
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - run: make demo
       - run: make test
 
@@ -112,7 +115,7 @@ jobs:
       - uses: actions/setup-python@v6
         with:
           python-version: "3.12"
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - run: pip wheel --no-deps --wheel-dir wheels ./python ./python/cli
       - run: pip install wheels/*.whl
       - name: Bundle a stack's functions, which fails without a program that fits Lambda

@@ -1,6 +1,5 @@
 //! A backup that never ends, so that PostgreSQL keeps every dead row and admission has to use its bookmarks.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use sqlx::{Connection, PgConnection, PgPool};
@@ -12,19 +11,19 @@ const RETRY: Duration = Duration::from_millis(200);
 pub async fn beside<T>(db: &PgPool, work: impl Future<Output = T>) -> T {
     tokio::select! {
         result = work => result,
-        never = hold_again_and_again(db) => match never {},
+        never = hold_again_and_again(db) => never,
     }
 }
 
 /// A crash of the database ends the snapshot, and the next one begins as soon as it is back.
-async fn hold_again_and_again(db: &PgPool) -> Infallible {
+async fn hold_again_and_again(db: &PgPool) -> ! {
     loop {
         let Err(_lost) = hold(db).await;
         sleep(RETRY).await;
     }
 }
 
-async fn hold(db: &PgPool) -> sqlx::Result<Infallible> {
+async fn hold(db: &PgPool) -> sqlx::Result<!> {
     let mut connection = PgConnection::connect_with(&db.connect_options()).await?;
     let mut snapshot = connection.begin_with("begin isolation level repeatable read").await?;
     loop {

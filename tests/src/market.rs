@@ -29,7 +29,7 @@ impl Market {
         std::fs::create_dir_all(folder.join("news"))?;
         let bundled = std::fs::read_to_string(workspace().join("tailcar.toml"))?;
         let queue = world.events.as_ref().and_then(|queue| queue.arn.rsplit(':').next());
-        let publish_to = queue.map(|name| format!("publish_to = \"{name}\"")).unwrap_or_default();
+        let publish_to = queue.map_or_default(|name| format!("publish_to = \"{name}\""));
         let own = bundled
             // No third minute would confirm the jump, and each day starts at 100 again.
             .replace("confirm_jumps = true", "")

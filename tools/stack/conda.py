@@ -8,7 +8,7 @@ from .say import Failed, run_logged, step
 
 
 def install(package: str, prefix: Path, otherwise: str) -> Path:
-    """Installs `package`, such as `rust=1.94.0`, unless that was done before; returns the folder of its programs."""
+    """Installs `package`, such as `rust=1.100`, unless that was done before; returns the folder of its programs."""
     if not (prefix / "complete").exists():
         if not shutil.which("micromamba"):
             raise Failed(f"install micromamba, or {otherwise}")

@@ -16,7 +16,7 @@ def check():
     compiler = any(map(shutil.which, ("cc", "gcc", "clang")))
     folder = not HOME.exists() or os.access(HOME, os.W_OK)
     wanted = {
-        "cargo 1.94.1 or newer (https://rustup.rs, or rustup update stable)": _cargo() >= (1, 94, 1),
+        "cargo 1.100 or newer (https://rustup.rs, or rustup update stable)": _cargo() >= (1, 100),
         "Python 3.10 or newer with the venv module (Debian: apt-get install python3-venv)": python,
         "make (Debian: apt-get install make)": shutil.which("make"),
         "a C compiler, for Rust's linker (Debian: apt-get install gcc libc6-dev)": compiler,

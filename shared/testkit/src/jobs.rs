@@ -1,5 +1,6 @@
 //! Jobs in any state, and their rows.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -70,7 +71,7 @@ pub async fn put_in_state(db: &PgPool, id: &JobId, status: JobStatus) {
         JobStatus::Waiting => panic!("only a job that was enqueued with parts waits for them"),
         JobStatus::Retry => {
             let retried = give_back::retry(db, &claim, Duration::ZERO, "it failed").await.unwrap();
-            assert!(matches!(retried, ClaimEnd::Waiting { .. }), "{retried:?}");
+            assert_matches!(retried, ClaimEnd::Waiting { .. });
         }
         JobStatus::Succeeded => {
             let mut tx = db.begin().await.unwrap();
@@ -122,8 +123,9 @@ pub async fn redrive(db: &PgPool, id: &JobId) {
     let order = Order { selection, dry_run: false, who: "ada".to_owned(), why: "a test".to_owned() };
     let report = tailcar::repair::operator::redrive::redrive(db, &order, None).await.unwrap();
     let outcome = &report.outcomes[0].1;
-    assert!(
-        matches!(outcome, tailcar::repair::operator::redrive::Redriven::Pending { .. }),
+    assert_matches!(
+        outcome,
+        tailcar::repair::operator::redrive::Redriven::Pending { .. },
         "{id}: {outcome:?}"
     );
 }

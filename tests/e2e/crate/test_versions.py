@@ -15,9 +15,11 @@ RUST_VERSION = re.compile(r'(?m)^rust-version = "(\d+\.\d+)"')
 
 
 def test_oldest_rust_accepts_the_workspace(project_copy):
-    """Checks every package with the first release of that Rust, and with the newest crates that support it."""
-    version = f"{RUST_VERSION.findall((PROJECT / 'Cargo.toml').read_text())[0]}.0"
-    programs = conda.install(f"rust={version}", HOME / f"rust-{version}", f"run `cargo +{version} update`, and then its `check`")
-    environment = {**os.environ, "RUSTC": str(programs / "rustc"), "CARGO_TARGET_DIR": str(PROJECT / "target/oldest-rust")}
+    """Checks every package with that Rust, and with the newest crates that support it."""
+    version = RUST_VERSION.findall((PROJECT / "Cargo.toml").read_text())[0]
+    environment = {**os.environ, "CARGO_TARGET_DIR": str(PROJECT / "target/oldest-rust")}
+    if not subprocess.check_output(["rustc", "--version"], text=True).startswith(f"rustc {version}."):
+        programs = conda.install(f"rust={version}", HOME / f"rust-{version}", f"run `cargo +{version} update`, then its `check`")
+        environment["PATH"] = f"{programs}{os.pathsep}{environment['PATH']}"
     (project_copy / "Cargo.lock").unlink()
-    subprocess.check_call([programs / "cargo", "check", "--workspace"], cwd=project_copy, env=environment)
+    subprocess.check_call(["cargo", "check", "--workspace"], cwd=project_copy, env=environment)

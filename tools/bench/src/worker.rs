@@ -57,7 +57,7 @@ pub trait Standing: Queue {
 
 pub async fn handle(queue: &impl Standing, job: &Small) {
     backup::record_start(job);
-    if LINKS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
+    if LINKS.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
         queue.announce(Small::new()).await;
     }
     count().await;

@@ -53,7 +53,7 @@ impl Sandboxes {
 }
 
 fn read(processes: ProcessesToUpdate<'_>, environment: UpdateKind) -> System {
-    let mut system = System::new();
+    let mut system = System::new().expect("sysinfo supports every system that the demo runs on");
     let details = ProcessRefreshKind::nothing().without_tasks().with_environ(environment);
     system.refresh_processes_specifics(processes, false, details);
     system

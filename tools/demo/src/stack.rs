@@ -105,6 +105,8 @@ fn s3(config: &SdkConfig) -> aws_sdk_s3::Client {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -115,7 +117,7 @@ mod tests {
             "http://localhost.evil:1",
             "",
         ] {
-            assert!(matches!(local(endpoint.to_owned()), Err(Error::NotLocal(_))), "{endpoint}");
+            assert_matches!(local(endpoint.to_owned()), Err(Error::NotLocal(_)), "{endpoint}");
         }
         assert!(local("http://127.0.0.1:4566".to_owned()).is_ok());
     }

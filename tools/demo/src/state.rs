@@ -161,6 +161,8 @@ fn s3_object(place: &str) -> Option<(&str, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn decided(present: &[&str], wanted: Wanted) -> Result<Decision, Error> {
@@ -172,13 +174,13 @@ mod tests {
     fn database_with_a_dataset_of_somebody_else_is_refused() {
         for wanted in [Wanted::Empty, Wanted::Kept] {
             let refused = decided(&["rehearsal-mine", "us8"], wanted);
-            assert!(matches!(refused, Err(Error::NotOurs(what)) if what == "dataset us8"));
+            assert_matches!(refused, Err(Error::NotOurs(what)) if what == "dataset us8");
         }
     }
 
     #[test]
     fn database_of_a_pipeline_without_windows_is_refused() {
-        assert!(matches!(decide(&[], 3, "rehearsal", Wanted::Empty), Err(Error::NotOurs(_))));
+        assert_matches!(decide(&[], 3, "rehearsal", Wanted::Empty), Err(Error::NotOurs(_)));
     }
 
     #[test]

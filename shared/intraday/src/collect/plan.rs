@@ -196,6 +196,8 @@ pub(super) fn slot(at: DateTime<Utc>, minutes: usize, offset: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn parse(text: &str) -> Result<CollectRequest, RequestError> {
@@ -221,9 +223,9 @@ mod tests {
     #[test]
     fn range_is_replayed_unless_it_says_backfill() {
         let range = r#""dataset":"us8","from":"2018-04-04T13:30:00Z","to":"2018-04-04T20:00:00Z""#;
-        assert!(matches!(parse(&format!("{{{range}}}")), Ok(CollectRequest::Range { backfill: false, .. })));
+        assert_matches!(parse(&format!("{{{range}}}")), Ok(CollectRequest::Range { backfill: false, .. }));
         let backfill = parse(&format!("{{{range},\"backfill\":true}}"));
-        assert!(matches!(backfill, Ok(CollectRequest::Range { backfill: true, .. })));
+        assert_matches!(backfill, Ok(CollectRequest::Range { backfill: true, .. }));
     }
 
     #[test]
@@ -238,9 +240,9 @@ mod tests {
             r#"{"dataset":"us8","from":"2018-04-04T13:31:00Z","to":"+262142-12-31T23:59:00Z"}"#,
             "[]",
         ] {
-            assert!(matches!(parse(text), Err(RequestError::Invalid(_))), "{text}");
+            assert_matches!(parse(text), Err(RequestError::Invalid(_)), "{text}");
         }
         let backwards = r#"{"dataset":"us8","from":"2018-04-04T13:31:00Z","to":"2018-04-04T13:30:00Z"}"#;
-        assert!(matches!(parse(backwards), Err(RequestError::Backwards)));
+        assert_matches!(parse(backwards), Err(RequestError::Backwards));
     }
 }

@@ -104,7 +104,7 @@ pub(super) fn failure(source: &InputSource, errors: &mut InputErrors) -> String 
     match errors.kept.first() {
         Some(worst) if worst.severity == Severity::SourceFailed => printable(&worst.message),
         worst => {
-            let example = worst.map(|worst| format!(", such as {worst}")).unwrap_or_default();
+            let example = worst.map_or_default(|worst| format!(", such as {worst}"));
             let message = printable(&format!("has documents that cannot be read{example}"));
             errors.push(InputError::of_source(Severity::SourceFailed, &source.name, message.clone()));
             message

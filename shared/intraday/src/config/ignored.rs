@@ -78,6 +78,8 @@ impl Need {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use crate::config::Config;
     use crate::config::location::BUNDLED;
 
@@ -106,7 +108,7 @@ mod tests {
             ("news", "preset = 'google_korea'\nsymbols_per_request = 9", "without {name}"),
         ] {
             let warnings = warnings(kind, entries);
-            assert!(matches!(&warnings[..], [only] if only.contains(expected)), "{entries}: {warnings:?}");
+            assert_matches!(&warnings[..], [only] if only.contains(expected), "{entries}: {warnings:?}");
         }
     }
 

@@ -195,7 +195,7 @@ fn citation(news: &News, number: usize, zone: Tz) -> String {
         Role::Mention => ", uncertain",
     };
     let link = news.link.as_ref().filter(|link| link.len() <= LINK_BYTES_MAX);
-    let link = link.map(|link| format!(", {link}")).unwrap_or_default();
+    let link = link.map_or_default(|link| format!(", {link}"));
     let at = news.published_at.with_timezone(&zone).format(if news.time_unknown {
         "time unknown"
     } else {

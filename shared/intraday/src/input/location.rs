@@ -77,6 +77,8 @@ async fn object(bucket: &str, key: &str) -> Result<Vec<u8>, AnyError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::fixture::Folder;
 
@@ -105,12 +107,12 @@ mod tests {
         assert_eq!((mine.datasets[0].instruments.len(), mine.datasets[0].symbol("gap")), (9, Some("GAP")));
         folder.write("companies.csv", "");
         let refused = load_from(folder.path().join("my.toml").to_str()).await;
-        assert!(matches!(refused, Err(ConfigError::Listing(..))));
+        assert_matches!(refused, Err(ConfigError::Listing(..)));
     }
 
     #[tokio::test]
     async fn s3_address_without_a_key_is_refused() {
-        assert!(matches!(load_from(Some("s3://bucket")).await, Err(ConfigError::Place(_))));
-        assert!(matches!(load_from(Some("s3:///key")).await, Err(ConfigError::Place(_))));
+        assert_matches!(load_from(Some("s3://bucket")).await, Err(ConfigError::Place(_)));
+        assert_matches!(load_from(Some("s3:///key")).await, Err(ConfigError::Place(_)));
     }
 }

@@ -96,7 +96,7 @@ impl Market {
         tokio::select! {
             ended = worker.run_until(stop) => Ok(ended?),
             ended = axum::serve(pages, router) => Ok(ended?),
-            never = Box::pin(schedule::run(&self.collector)) => match never {},
+            never = Box::pin(schedule::run(&self.collector)) => never,
         }
     }
 }

@@ -28,7 +28,7 @@ const HEAD_START: Duration = Duration::from_secs(10);
 /// Providers need a moment to close a minute's bar.
 const DELAY: TimeDelta = TimeDelta::seconds(5);
 
-pub(super) async fn run(collector: &Collector<Folder>) -> std::convert::Infallible {
+pub(super) async fn run(collector: &Collector<Folder>) -> ! {
     let mut schedules: Vec<Schedule> = collector.config.datasets.iter().map(Schedule::new).collect();
     loop {
         let now = Utc::now();

@@ -72,7 +72,7 @@ impl<'d> Session<'d> {
         .fault_point("pages::session::read")
         .await?;
         let Some(newest) = row.windows.iter().chain(&row.extended).max().copied() else {
-            let nearest = row.before.or(row.after).map(|date| format!(" Try {date}.")).unwrap_or_default();
+            let nearest = row.before.or(row.after).map_or_default(|date| format!(" Try {date}."));
             return Err(Problem::not_found(format!(
                 "Nothing is stored for {} on {date}.{nearest}",
                 dataset.name
@@ -224,7 +224,7 @@ fn usual_gaps(delay: TimeDelta, since_close: TimeDelta) -> i64 {
 pub(super) fn address(dataset: &str, date: NaiveDate, symbol: Option<&str>) -> String {
     let segment =
         |name: &str| format!("/{}", byte_serialize(name.as_bytes()).collect::<String>().replace('+', "%20"));
-    format!("/day{}/{date}{}", segment(dataset), symbol.map(segment).unwrap_or_default())
+    format!("/day{}/{date}{}", segment(dataset), symbol.map_or_default(segment))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! A model chooses the cause: what it is shown, how often it is asked, and what stands without its answer.
 
+use std::assert_matches;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -85,7 +86,7 @@ async fn one_call_chooses_among_the_headlines_of_company_sector_and_market(db: P
     assert_eq!(shown(&model), [[OWN, SECTOR, "Apple Looks Ahead"]]);
     assert_eq!(causes(&pipeline).await, [SECTOR, "large"]);
     assert!(get(&pipeline, "/").await.1.contains("chosen by <span title=\"large\">the model"));
-    assert!(matches!(&sent(&pipeline).await[..], [_, cause] if cause.to_string().contains(SECTOR)));
+    assert_matches!(&sent(&pipeline).await[..], [_, cause] if cause.to_string().contains(SECTOR));
 }
 
 #[testkit::test(Market)]

@@ -195,8 +195,8 @@ impl Backlog {
             let age = distance(self.measured_at, now);
             return format!(" The backlog had {} jobs when it was last measured, {age} ago.", self.size());
         }
-        let pace = self.pace().map(|pace| format!(", {pace}")).unwrap_or_default();
-        let composition = self.composition().map(|text| format!(" {text}")).unwrap_or_default();
+        let pace = self.pace().map_or_default(|pace| format!(", {pace}"));
+        let composition = self.composition().map_or_default(|text| format!(" {text}"));
         format!(" The backlog has {} jobs{pace}.{composition}", self.size())
     }
 

@@ -41,7 +41,7 @@ pub fn distance(then: DateTime<Utc>, now: DateTime<Utc>) -> String {
 /// follow.
 pub fn quoted(error: Option<&str>) -> String {
     let line = error.and_then(|error| error.trim().lines().next());
-    line.map(|line| format!(": \"{}\"", line.trim_end())).unwrap_or_default()
+    line.map_or_default(|line| format!(": \"{}\"", line.trim_end()))
 }
 
 pub fn milliseconds(count: u64) -> String {

@@ -201,7 +201,7 @@ impl JobList {
             // the last row that the scan read, which is returned even if it does not match.
             i64::from(filter.limit()) + 2,
             filter.job_type,
-            &contains.map(spellings).unwrap_or_default(),
+            &contains.map_or_default(spellings),
             filter.group,
             filter.before,
             filter.parent,

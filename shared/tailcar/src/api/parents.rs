@@ -53,7 +53,7 @@ impl Parent {
     pub fn summary(&self, subject: &str) -> String {
         let [parts, done, dead, cancelled] =
             [self.parts, self.succeeded, self.dead, self.cancelled].map(|count| number(unsigned(count)));
-        let reason = self.dead_reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+        let reason = self.dead_reason.as_ref().map_or_default(|reason| format!(" ({reason})"));
         let dead = if self.dead > 0 { format!(", {dead} dead{reason}") } else { String::new() };
         let cancelled = if self.cancelled > 0 { format!(", {cancelled} cancelled") } else { String::new() };
         let counts = format!("{done} of {parts} done{dead}{cancelled}");
@@ -70,8 +70,7 @@ impl Parent {
         let Self { job_id, destination, .. } = self;
         if self.is_held() {
             // With the reason, the redrive also takes parts that have expired or have used their only attempt.
-            let reason =
-                self.dead_reason.as_ref().map(|reason| format!(" --reason {reason}")).unwrap_or_default();
+            let reason = self.dead_reason.as_ref().map_or_default(|reason| format!(" --reason {reason}"));
             format!(
                 "It is held by {}. Fix the cause, and run `tailcar redrive --parent {job_id:.12}{reason} --all --why fixed`. Or dismiss \
                  its dead parts, and it runs without them.",

@@ -127,6 +127,10 @@ impl Attempt {
 
     /// Runs the handler's `prepare`, and returns the job ready for its transaction. `Err` means that no transaction follows, and
     /// holds the attempt's result. That result is a success if the job is already completed, for example by the handler itself.
+    #[expect(
+        clippy::result_large_err,
+        reason = "`Ok` holds the same attempt, so a box would not make it smaller"
+    )]
     pub(crate) async fn prepare<'d>(
         self,
         handlers: &Arc<impl Dispatch + ?Sized + 'd>,
@@ -166,6 +170,10 @@ impl Attempt {
         }
     }
 
+    #[expect(
+        clippy::result_large_err,
+        reason = "`Ok` holds the same attempt, so a box would not make it smaller"
+    )]
     async fn run_handler<'d>(
         mut self,
         handlers: &Arc<impl Dispatch + ?Sized + 'd>,

@@ -79,6 +79,10 @@ impl<'b, 'd> Round<'b, 'd> {
         join(prepare, finisher::finish(self.batch, &self.batch.tally, at_once, ready, &start, &report)).await;
     }
 
+    #[expect(
+        clippy::result_large_err,
+        reason = "`Ok` holds the same attempt, so a box would not make it smaller"
+    )]
     async fn prepare(&self, delivery: &'d Delivery, job: ClaimedJob) -> Result<Ready<'d>, Ended> {
         let (attempt, handlers) = (Attempt::new(&delivery.message_id, &job), &self.batch.handler);
         if let Some(build) = handlers.build_handler(&job, self.batch.deadline().remaining() / 2) {

@@ -9,7 +9,6 @@
 //! the whole process. So code that has only a `PgPool`, and no keeper, can still report a failure or show why the login
 //! fails.
 
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -152,14 +151,14 @@ impl Keeper {
     }
 
     /// Keeps the pools' database address and credentials current for as long as this future is polled.
-    pub async fn run(&self) -> Infallible {
+    pub async fn run(&self) -> ! {
         tokio::select! {
             never = self.renew_when_due() => never,
             never = self.check_after_failures() => never,
         }
     }
 
-    async fn renew_when_due(&self) -> Infallible {
+    async fn renew_when_due(&self) -> ! {
         loop {
             sleep(self.source.lifetime()).await;
             if let Err(error) = self.renew(None).await {
@@ -169,7 +168,7 @@ impl Keeper {
         }
     }
 
-    async fn check_after_failures(&self) -> Infallible {
+    async fn check_after_failures(&self) -> ! {
         let mut seen = FAILURES.load(Ordering::Relaxed);
         loop {
             sleep(TICK).await;

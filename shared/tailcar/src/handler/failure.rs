@@ -197,6 +197,8 @@ impl From<sqlx::Error> for Failure {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::process::telemetry::Chain;
 
@@ -245,7 +247,7 @@ mod tests {
     #[test]
     fn other_error_is_transient_whatever_failure_was_printed_before() {
         Chain(&Failure::Stale).to_string();
-        assert!(matches!(Failure::from(Failed::from("down")), Failure::Transient(_)));
+        assert_matches!(Failure::from(Failed::from("down")), Failure::Transient(_));
     }
 
     #[test]
@@ -253,7 +255,7 @@ mod tests {
         let inner = Failure::permanent("BOUNCED", "no such address");
         let failure = Failure::from(Failed::from(Own::Caused(Failure::later(None, inner))));
 
-        assert!(matches!(failure, Failure::Later { .. }));
+        assert_matches!(failure, Failure::Later { .. });
         assert_eq!(Chain(&failure).to_string(), "mailing failed: no such address");
     }
 }

@@ -84,6 +84,8 @@ impl Message {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::job::Identity;
 
@@ -108,17 +110,17 @@ mod tests {
     #[test]
     fn unreadable_bodies_are_refused() {
         let body = message().to_body();
-        assert!(matches!(Message::parse(""), Err(MessageError::NotAMessage(_))));
-        assert!(matches!(Message::parse("[]"), Err(MessageError::NotAMessage(_))));
-        assert!(matches!(Message::parse(r#"{"version":1}"#), Err(MessageError::NotAMessage(_))));
-        assert!(matches!(
+        assert_matches!(Message::parse(""), Err(MessageError::NotAMessage(_)));
+        assert_matches!(Message::parse("[]"), Err(MessageError::NotAMessage(_)));
+        assert_matches!(Message::parse(r#"{"version":1}"#), Err(MessageError::NotAMessage(_)));
+        assert_matches!(
             Message::parse(&body.replace(r#""version":1"#, r#""version":2"#)),
             Err(MessageError::UnknownVersion(2))
-        ));
-        assert!(matches!(Message::parse(&body.replace(":0}", ":1}")), Err(MessageError::Inconsistent(_))));
-        assert!(matches!(
+        );
+        assert_matches!(Message::parse(&body.replace(":0}", ":1}")), Err(MessageError::Inconsistent(_)));
+        assert_matches!(
             Message::parse(&body.replace('}', r#","body":1}"#)),
             Err(MessageError::NotAMessage(_))
-        ));
+        );
     }
 }

@@ -67,7 +67,7 @@ pub(crate) fn without_call_timeouts(config: &SdkConfig) -> SdkConfig {
 /// Adds Tailcar's default timeouts wherever `config` sets none. This is for the AWS calls that Tailcar itself makes during a
 /// handler.
 pub(crate) fn with_call_timeouts(config: &SdkConfig) -> SdkConfig {
-    let set = config.timeout_config().map(TimeoutConfig::to_builder).unwrap_or_default();
+    let set = config.timeout_config().map_or_default(TimeoutConfig::to_builder);
     config.to_builder().timeout_config(set.take_unset_from(timeouts().into_builder()).build()).build()
 }
 

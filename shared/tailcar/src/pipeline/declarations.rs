@@ -25,7 +25,7 @@ impl Pipeline {
         let of_destination = |name: &str| {
             limits::Declaration::with_job_types(
                 name,
-                self.limits.get(name).map(|(limits, _)| *limits).unwrap_or_default(),
+                self.limits.get(name).map_or_default(|(limits, _)| *limits),
                 &self.ordinary_types(name),
             )
         };

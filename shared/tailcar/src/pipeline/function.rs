@@ -35,10 +35,10 @@ impl Pipeline {
             drop(send.send(pipeline.build_on_demand(start.duplicate())));
             Ok(router)
         });
-        let build_on_demand = async { Some(builder.await.ok()?.await) };
+        let build_on_demand = async { builder.await.ok()?.await };
         tokio::select! {
             ended = Box::pin(consumer) => ended,
-            Some(never) = build_on_demand => match never {},
+            Some(never) = build_on_demand => never,
         }
     }
 }

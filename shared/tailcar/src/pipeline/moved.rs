@@ -3,7 +3,6 @@
 //! The process uses the handler that it has built for the type's own destination. If it does not run that destination, it builds
 //! the handler only when such a job arrives, since the handler may need settings or permissions that this process lacks.
 
-use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -83,7 +82,7 @@ impl Pipeline {
 
     /// Takes the handlers that no router has built, and returns a future that builds each when a moved job first needs it. Poll it
     /// alongside the routers, on this thread: the functions that build handlers are not `Send`.
-    pub(crate) fn build_on_demand(&mut self, start: Start) -> LocalBoxFuture<'static, Infallible> {
+    pub(crate) fn build_on_demand(&mut self, start: Start) -> LocalBoxFuture<'static, !> {
         let (shared, unbuilt) = (self.shared_handlers(), std::mem::take(&mut self.handlers));
         Box::pin(async move {
             let builds = unbuilt.into_iter().map(async |(job_type, make)| {

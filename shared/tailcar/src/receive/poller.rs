@@ -3,7 +3,6 @@
 //! The poller can be dropped at any point. SQS then delivers its last batch again, and holds back the later messages of the same
 //! FIFO groups until then.
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use aws_sdk_sqs::types::MessageSystemAttributeName::{AwsTraceHeader, MessageGroupId, SentTimestamp};
@@ -37,7 +36,7 @@ pub(crate) struct Poller {
 
 impl Poller {
     /// `on_success` is called whenever a poll has returned and all its messages are stored, even if there were none.
-    pub async fn run(self, on_success: impl Fn()) -> Infallible {
+    pub async fn run(self, on_success: impl Fn()) -> ! {
         while let Err(error) = self.refuse_stacks_own_queue().await {
             self.report_and_pause(Step::Poll, error).await;
         }

@@ -166,7 +166,7 @@ impl Rescans {
             // An error loses nothing, since the next check reports the same transactions.
             drop(self.cover_ended_transactions(db).await);
         }
-        let (searched, starts) = rescan.map(|rescan| self.starts(rescan)).unwrap_or_default();
+        let (searched, starts) = rescan.map_or_default(|rescan| self.starts(rescan));
         let relay_ends_within = match reader {
             Reader::Worker => None,
             Reader::Relay { ends_within } => Some(interval(ends_within)),

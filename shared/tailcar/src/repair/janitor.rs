@@ -107,12 +107,7 @@ async fn workers_retention(db: impl PgExecutor<'_>) -> Result<Duration, Error> {
          where now() - seen_at - interval '1 hour' < retention
         "#
     );
-    Ok(longest
-        .fetch_one(db)
-        .fault_point("janitor::workers_retention")
-        .await?
-        .map(milliseconds)
-        .unwrap_or_default())
+    Ok(longest.fetch_one(db).fault_point("janitor::workers_retention").await?.map_or_default(milliseconds))
 }
 
 async fn run_on(db: &BoundedPool, retention: &Retention, time: TimeLeft) -> Result<JanitorReport, Error> {

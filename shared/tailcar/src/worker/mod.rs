@@ -304,9 +304,9 @@ impl Worker {
         let mut work = Box::pin(async {
             tokio::select! {
                 _ = join(join_all(destinations.into_iter().map(Destination::run)), has_sent) => {}
-                never = context.poller.run(&context.statements, &upkeep_pool, &status) => match never {},
-                never = pollers.run(&status) => match never {},
-                never = context.recorder.run(&context.statements, &context.leases, &status) => match never {},
+                never = context.poller.run(&context.statements, &upkeep_pool, &status) => never,
+                never = pollers.run(&status) => never,
+                never = context.recorder.run(&context.statements, &context.leases, &status) => never,
             }
         });
         let give_up = async {

@@ -1,7 +1,6 @@
 //! Decides which queues of other services a worker receives, and runs their pollers until the worker begins to stop.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -43,7 +42,7 @@ impl Progress {
 }
 
 #[derive(Default)]
-pub(super) struct Pollers(Vec<BoxFuture<'static, Infallible>>);
+pub(super) struct Pollers(Vec<BoxFuture<'static, !>>);
 
 impl Pollers {
     #[cfg(feature = "lambda")]
@@ -77,7 +76,7 @@ impl Pollers {
         Ok(pollers)
     }
 
-    pub async fn run(self, status: &Status) -> Infallible {
+    pub async fn run(self, status: &Status) -> ! {
         let mut phase = status.subscribe();
         // Once the worker has started, its limits are stored, so no received job can run out of order.
         drop(phase.wait_for(|phase| !matches!(phase, Phase::Starting(_))).await);

@@ -6,7 +6,6 @@
 //! needs only one connection, even for a thousand failed or locked jobs. A job's lease is renewed until its outcome is recorded.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -92,7 +91,7 @@ impl Recorder {
 
     /// Records the queued outcomes for as long as the worker runs. Jobs whose rows are locked share one backoff and are tried
     /// again together, so that many locked jobs cause no more statements than one.
-    pub async fn run(&self, db: &BoundedPool, leases: &Leases, status: &Status) -> Infallible {
+    pub async fn run(&self, db: &BoundedPool, leases: &Leases, status: &Status) -> ! {
         let (mut locked, mut rounds, mut retry_at) = (Vec::new(), 0, None);
         let mut batches = Batches::new();
         loop {

@@ -57,7 +57,7 @@ impl Runner {
         tokio::select! {
             biased;
             () = self.run_steps(&slot, taken) => {}
-            never = slot.keep_hidden(&self.worker.leases) => match never {},
+            never = slot.keep_hidden(&self.worker.leases) => never,
         }
     }
 
@@ -146,7 +146,7 @@ impl Runner {
             Ok((taken, Reserved { exclusion, permit, payload_bytes: _held, process: _process })) => {
                 tokio::select! {
                     handled = self.run(slot, taken, permit) => handled,
-                    never = exclusion.expire(self.worker.leases.length) => match never {},
+                    never = exclusion.expire(self.worker.leases.length) => never,
                 }
             }
             Err(error) => {

@@ -1,7 +1,6 @@
 //! A *slot* is one unit of a destination's concurrency, and each message that the worker has taken occupies one. The message's
 //! task uses its slot to send reports to [the destination's loop](super::destination).
 
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
@@ -94,7 +93,7 @@ impl Slot {
     ///
     /// It pauses while the worker cannot renew its leases. The renewal is also what tells a job that its connection is gone, so the
     /// job may be stuck, and only the message lets another worker take it over.
-    pub async fn keep_hidden(&self, leases: &Leases) -> Infallible {
+    pub async fn keep_hidden(&self, leases: &Leases) -> ! {
         loop {
             sleep(leases.until_hiding()).await;
             if !leases.is_overdue() {

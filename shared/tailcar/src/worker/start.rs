@@ -1,6 +1,5 @@
 //! Starts a worker: checks its settings and its database, makes its handlers, and divides its pool.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,7 +53,7 @@ pub(super) struct Started {
     pub renewer: Renewer,
     pub pollers: Pollers,
     /// Completes once the worker is stopping, and has finished sending integration events.
-    pub has_sent: oneshot::Receiver<Infallible>,
+    pub has_sent: oneshot::Receiver<!>,
     /// The connections for background maintenance, such as the reconciler and the janitor. They are some of those for the
     /// worker's own statements. If there are several of those, one is left for claiming and completing jobs.
     pub upkeep_pool: BoundedPool,
@@ -67,7 +66,7 @@ pub(super) async fn start(
     pools: &Pools,
     options: &Options,
     status: &Arc<Status>,
-) -> Result<(Started, LocalBoxFuture<'static, Infallible>), Failed> {
+) -> Result<(Started, LocalBoxFuture<'static, !>), Failed> {
     let (db, names) = (&pools.main, options.destinations(pipeline));
     let connections = db.options().get_max_connections();
     pipeline.check()?;

@@ -5,7 +5,6 @@
 //! The thread uses the service's runtime, so that the clients and connections which it opens outlive it.
 
 use std::cell::{Cell, OnceCell};
-use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -44,7 +43,7 @@ const THREAD_STACK_BYTES: usize = 8 << 20;
 /// The handle of the thread that owns the pipeline. Dropping the handle stops the thread, but does not wait for it to end.
 pub(super) struct Supervisor {
     stop: oneshot::Sender<()>,
-    stopped: oneshot::Receiver<Infallible>,
+    stopped: oneshot::Receiver<!>,
 }
 
 impl Supervisor {
@@ -119,20 +118,20 @@ async fn start_and_maintain(
             if options.is_beside_stack() {
                 info!("the worker runs beside a stack");
                 status.set(Phase::Running { except: Vec::new() });
-                match background.await {}
+                background.await;
             }
             let (upkeep, stack) = (kept.get_or_init(|| upkeep), watch::Sender::new(Stack::Running));
             let has_held = Notify::new();
             let stored = async {
                 // Until the first renewal of the holds has stored the job types, their schedules would fail.
                 has_held.notified().await;
-                upkeep.enqueue_stored().await
+                upkeep.enqueue_stored().await;
             };
             tokio::select! {
-                never = Box::pin(stored) => match never {},
-                never = background => match never {},
-                never = Box::pin(hold(upkeep, &names, status, &stack, &has_held)) => match never {},
-                never = Box::pin(maintain(upkeep, options, stack.subscribe())) => match never {},
+                never = Box::pin(stored) => never,
+                never = background => never,
+                never = Box::pin(hold(upkeep, &names, status, &stack, &has_held)) => never,
+                never = Box::pin(maintain(upkeep, options, stack.subscribe())) => never,
             }
         }
     }
@@ -163,7 +162,7 @@ async fn hold(
     status: &Status,
     stack: &watch::Sender<Stack>,
     has_held: &Notify,
-) -> Infallible {
+) -> ! {
     let mut known = None;
     loop {
         let assignment = upkeep.hold().await;
@@ -192,7 +191,7 @@ async fn hold(
 
 /// Runs the maintenance that concerns the whole outbox, unless a stack does. That stack's functions then serve the workers'
 /// destinations too.
-async fn maintain(upkeep: &Upkeep, options: &Options, mut changes: watch::Receiver<Stack>) -> Infallible {
+async fn maintain(upkeep: &Upkeep, options: &Options, mut changes: watch::Receiver<Stack>) -> ! {
     let id = Uuid::from_u128(fastrand::u128(..));
     let is_reconciler = Cell::new(false);
     loop {
@@ -200,10 +199,10 @@ async fn maintain(upkeep: &Upkeep, options: &Options, mut changes: watch::Receiv
         let runs = stack != Stack::Running;
         tokio::select! {
             _ = changes.changed() => {}
-            never = reconcile(upkeep, options, id, &is_reconciler), if runs => match never {},
-            never = upkeep.expire(options.lease.min(STEP), || is_reconciler.get()), if runs => match never {},
-            never = upkeep.record_throughput(|| is_reconciler.get()), if runs => match never {},
-            never = upkeep.clean_up(), if stack == Stack::None => match never {},
+            never = reconcile(upkeep, options, id, &is_reconciler), if runs => never,
+            never = upkeep.expire(options.lease.min(STEP), || is_reconciler.get()), if runs => never,
+            never = upkeep.record_throughput(|| is_reconciler.get()), if runs => never,
+            never = upkeep.clean_up(), if stack == Stack::None => never,
         }
     }
 }
@@ -213,7 +212,7 @@ async fn maintain(upkeep: &Upkeep, options: &Options, mut changes: watch::Receiv
 ///
 /// A worker itself loses no message. Messages are missing only if somebody has deleted events, or if an AWS stack sent them to
 /// SQS and was then removed.
-async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid, is_reconciler: &Cell<bool>) -> Infallible {
+async fn reconcile(upkeep: &Upkeep, options: &Options, id: Uuid, is_reconciler: &Cell<bool>) -> ! {
     let pace = Pace { safe_delay: options.lease, longest_delay: options.lease, ..Pace::default() };
     let (pause, position, mut throttle) = (options.lease.min(STEP), Mutex::default(), Throttle::default());
     loop {

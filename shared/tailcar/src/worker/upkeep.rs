@@ -4,7 +4,6 @@
 //!
 //! An error is logged and the loop goes on, so that the process outlasts a restart of its database.
 
-use std::convert::Infallible;
 use std::error::Error;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -45,7 +44,7 @@ impl Upkeep {
     }
 
     /// Expires jobs after each `pause`, while this process `is_reconciler`.
-    pub async fn expire(&self, pause: Duration, is_reconciler: impl Fn() -> bool) -> Infallible {
+    pub async fn expire(&self, pause: Duration, is_reconciler: impl Fn() -> bool) -> ! {
         let (expiry, mut throttle) = (Expiry::default(), Throttle::default());
         loop {
             sleep(pause).await;
@@ -66,7 +65,7 @@ impl Upkeep {
     }
 
     /// Enqueues the ticks of stored schedules. It is a loop of its own, since a round may last longer than a hold.
-    pub async fn enqueue_stored(&self) -> Infallible {
+    pub async fn enqueue_stored(&self) -> ! {
         loop {
             step("scheduler", stored::enqueue_on(&self.db, self.ahead(), TimeLeft::lasting(STEP))).await;
             sleep(self.tick).await;
@@ -95,7 +94,7 @@ impl Upkeep {
 
     /// Records the counts for the console's charts. It does so only while this process `is_reconciler`, since each further
     /// process would count the same jobs again.
-    pub async fn record_throughput(&self, is_reconciler: impl Fn() -> bool) -> Infallible {
+    pub async fn record_throughput(&self, is_reconciler: impl Fn() -> bool) -> ! {
         let mut throttle = Throttle::default();
         loop {
             sleep(5 * self.tick).await;
@@ -111,7 +110,7 @@ impl Upkeep {
         }
     }
 
-    pub async fn clean_up(&self) -> Infallible {
+    pub async fn clean_up(&self) -> ! {
         loop {
             let report =
                 step("janitor", janitor::run_with_stored_retention(&self.db, TimeLeft::lasting(STEP))).await;

@@ -171,6 +171,8 @@ fn known(id: &str, status: Status) -> Result<String, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// A `google.rpc.Status` as it is on the wire. Another detail comes first, and the failure begins with a field
@@ -189,7 +191,7 @@ mod tests {
     #[test]
     fn workflow_that_has_continued_as_a_new_run_is_still_ours() {
         assert_eq!(known("a-0", already_started(b"generated")).unwrap(), "a-0/second");
-        assert!(matches!(known("a-0", already_started(b"tailcar-1")), Err(Failure::Permanent { .. })));
+        assert_matches!(known("a-0", already_started(b"tailcar-1")), Err(Failure::Permanent { .. }));
     }
 
     #[test]
@@ -198,7 +200,7 @@ mod tests {
         for length in 0..whole.details().len() {
             let cut =
                 Status::with_details(Code::AlreadyExists, "", whole.details()[..length].to_vec().into());
-            assert!(matches!(known("a-0", cut), Err(Failure::Transient(_))), "{length}");
+            assert_matches!(known("a-0", cut), Err(Failure::Transient(_)), "{length}");
         }
     }
 }

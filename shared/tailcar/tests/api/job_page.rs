@@ -53,7 +53,10 @@ async fn no_response_outgrows_lambda_whatever_the_payload_and_the_json_has_all_o
 
         assert!(page.contains("Truncated: the full payload") && list.contains(id.as_str()), "{name}");
         assert!(copying.contains(if name == "deep" { "<textarea" } else { "the same payload" }), "{name}");
-        assert!(serde_json::from_str::<serde_json::Value>(&json).unwrap()["job"]["payload"] == job.payload);
+        assert!(
+            serde_json::from_str::<serde_json::Value>(&json).unwrap()["job"]["payload"] == job.payload,
+            "the payload has changed"
+        );
         for body in [page, json, list, copying] {
             // Lambda gets the body as a string in JSON.
             assert!(json!(body).to_string().len() < RESPONSE_BYTES_MAX, "{name}");

@@ -1,5 +1,6 @@
 //! The problems that the first page opens with.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -141,7 +142,7 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
         ),
     ] {
         let problems = problems_after(&db, statements).await;
-        assert!(matches!(&problems[..], [one] if one.contains(words)), "{words}: {problems:?}");
+        assert_matches!(&problems[..], [one] if one.contains(words), "{words}: {problems:?}");
         assert_eq!(
             fires_the_alarm(&db).await,
             statements.contains(&FAILED) && !statements.contains(&EARLIER_FAILURES)
@@ -153,10 +154,7 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn pause_and_removal_do_not_hide_each_other(db: PgPool) {
     let problems = problems_after(&db, &[OLD, PAUSED, DECLARED, OTHER_CODE]).await;
-    assert!(
-        matches!(&problems[..], [first, second] if first.contains("was removed") && second.contains("is paused")),
-        "{problems:?}"
-    );
+    assert_matches!(&problems[..], [first, second] if first.contains("was removed") && second.contains("is paused"));
 }
 
 #[testkit::test(OwnSchema)]
@@ -249,12 +247,9 @@ async fn snapshot_is_a_problem_once_it_has_outlasted_many_jobs_and_an_hour_or_jo
     }
     assert_eq!(problems_after(&db, &[&counted("24 hours", 0)]).await.len(), 1);
     let late = problems_after(&db, &[OLD, SENT, &counted("2 min", 10_000)]).await;
-    assert!(
-        matches!(&late[..], [_, snapshot] if snapshot.contains("That may be why jobs are late")),
-        "{late:?}"
-    );
+    assert_matches!(&late[..], [_, snapshot] if snapshot.contains("That may be why jobs are late"));
     let problems = problems_after(&db, &[&counted("2 hours", 10_000)]).await;
-    assert!(matches!(&problems[..], [one] if one.contains("held back for at least 2 h")), "{problems:?}");
+    assert_matches!(&problems[..], [one] if one.contains("held back for at least 2 h"));
 
     // The transactions of other tests hold it back too, for a moment.
     let until = async |is_seen: &dyn Fn(&str) -> bool| {

@@ -1,5 +1,6 @@
 //! Whole batches: duplicates, rivals, odd records, and responses that name only their own messages.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -86,7 +87,7 @@ async fn record_without_a_message_id_fails_the_invocation_before_anything_is_cla
 
     let error = bench.engine.consume(event, TimeLeft::lasting(MINUTE)).await.unwrap_err();
 
-    assert!(matches!(error, tailcar::consumer::Error::Event(_)), "{error:?}");
+    assert_matches!(error, tailcar::consumer::Error::Event(_));
     assert_eq!(state_of(&db, &id).await, JobStatus::Pending);
 }
 

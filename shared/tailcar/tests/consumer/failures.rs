@@ -1,5 +1,6 @@
 //! Handlers that fail in different ways: what happens to the job, its message and the other jobs.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use serde_json::json;
@@ -259,7 +260,7 @@ async fn database_that_is_away_fails_the_whole_invocation(db: PgPool) {
     let left = tailcar::lambda::time_left::TimeLeft::lasting(Duration::from_mins(1));
     let error = bench.engine.consume(event(&[("m", body(&id, 0))]), left).await.unwrap_err();
 
-    assert!(matches!(error, tailcar::consumer::Error::Claim(_)), "{error:?}");
+    assert_matches!(error, tailcar::consumer::Error::Claim(_));
 }
 
 #[testkit::test(OwnSchema)]
@@ -270,7 +271,7 @@ async fn database_that_goes_away_under_every_job_fails_the_whole_invocation(db: 
     let left = tailcar::lambda::time_left::TimeLeft::lasting(Duration::from_secs(6));
     let error = bench.engine.consume(event(&[("m", body(&id, 0))]), left).await.unwrap_err();
 
-    assert!(matches!(error, tailcar::consumer::Error::NoOutcome), "{error:?}");
+    assert_matches!(error, tailcar::consumer::Error::NoOutcome);
 }
 
 #[testkit::test(OwnSchema)]

@@ -1,5 +1,6 @@
 //! The database goes away and comes back: no call is made twice, and no batch waits for its visibility timeout.
 
+use std::assert_matches;
 use std::future::ready;
 use std::time::Duration;
 
@@ -56,7 +57,7 @@ async fn call_whose_invocation_ends_in_an_outage_is_recorded_by_the_next(db: PgP
         ready(Ok(()))
     });
     let unconfirmed = consumer.consume(&mail, Duration::from_secs(3)).await;
-    assert!(matches!(unconfirmed, Err(Error::NoOutcome)), "{unconfirmed:?}");
+    assert_matches!(unconfirmed, Err(Error::NoOutcome));
     assert_eq!(consumer.visibility_of(&mail[0]), Some(1));
     network.come_up();
     end_lease(&db, &mail[0]).await;
@@ -104,7 +105,7 @@ async fn batch_that_cannot_be_claimed_comes_back_within_a_minute(db: PgPool) {
 
     let failed = consumer.0.consume(event, TimeLeft::lasting(Duration::from_secs(2))).await;
 
-    assert!(matches!(failed, Err(Error::Claim(_))), "{failed:?}");
+    assert_matches!(failed, Err(Error::Claim(_)));
     assert_eq!([consumer.visibility_of(&mails[0]), consumer.visibility_of(&mails[1])], [Some(1), Some(60)]);
 }
 

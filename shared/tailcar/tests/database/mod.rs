@@ -13,6 +13,8 @@ mod secret_format;
 mod service_pool;
 mod watched;
 
+use std::assert_matches;
+
 use aws_config::{BehaviorVersion, SdkConfig};
 use sqlx::PgPool;
 use tailcar::database::settings::{Access, Database, Pooler, Tls};
@@ -90,7 +92,7 @@ async fn function_works_on_no_event_before_the_schema_is_new_enough(db: PgPool) 
     let postgres = postgres(&settings(url, Tls::AsUrl)).unwrap();
 
     let refusal = postgres.ready().await.unwrap_err();
-    assert!(matches!(refusal, Error::Database(tailcar::Error::SchemaTooOld { .. })), "{refusal:?}");
+    assert_matches!(refusal, Error::Database(tailcar::Error::SchemaTooOld { .. }));
 
     tailcar::migrate(&db).await.unwrap();
     postgres.ready().await.unwrap();

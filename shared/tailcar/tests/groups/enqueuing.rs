@@ -1,5 +1,7 @@
 //! Every way to put a job into a group, and the names of groups.
 
+use std::assert_matches;
+
 use sqlx::PgPool;
 use tailcar::repair::reconciler::{Pace, Position, requeue};
 use tailcar::{Error, Limit, NewJob, Payload};
@@ -45,7 +47,7 @@ async fn new_job_is_stored_with_its_group_key_and_time(db: PgPool) {
         tailcar::enqueue_one(&mut connection, &NewJob { group: Some(String::new()), ..plain }).await;
     tailcar::enqueue_one(&mut connection, &job).await.unwrap();
 
-    assert!(matches!(refused, Err(Error::Payload(invalid)) if invalid.id == job.id()));
+    assert_matches!(refused, Err(Error::Payload(invalid)) if invalid.id == job.id());
     let stored = "select concat_ws(', ', group_name, job_key, extract(year from enqueued_at at time zone 'UTC')) from jobs";
     assert_eq!(Outbox { db }.text(stored).await, "acme, page 1, 2100");
 }

@@ -101,7 +101,7 @@ impl Model {
             State::Cancelled { .. } => "cancelled".to_owned(),
             other => format!("{other:?}").to_lowercase(),
         };
-        let counts = counts_dead.map(|_| format!(" {:?}", self.counts(job))).unwrap_or_default();
+        let counts = counts_dead.map_or_default(|_| format!(" {:?}", self.counts(job)));
         (key.clone(), format!("{state} {steps}{counts}"))
     }
 }

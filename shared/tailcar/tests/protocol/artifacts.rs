@@ -1,5 +1,6 @@
 //! Artifacts: no object that is needed is deleted, and no other is forgotten.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use sqlx::{PgPool, Postgres, Transaction};
@@ -54,7 +55,7 @@ async fn writer_that_comes_after_the_sweeper_is_told_to_begin_again(db: PgPool) 
 
     for key in ["a", "never announced"] {
         let error = refer(&db, key).await.unwrap_err();
-        assert!(matches!(error, Error::ArtifactReclaimed), "{error:?}");
+        assert_matches!(error, Error::ArtifactReclaimed);
     }
 }
 

@@ -1,5 +1,6 @@
 //! What counts as an attempt: only what says something about the job.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use sqlx::PgPool;
@@ -62,7 +63,7 @@ async fn job_that_is_told_later_is_never_given_up_for_it(db: PgPool) {
         let claim = claim(&db, &id).await;
         assert_eq!((claim.attempt_count(), claim.deferred_count()), (1, deferred));
         let waiting = give_back::defer(&db, &claim, NOW, "not yet").await.unwrap();
-        assert!(matches!(waiting, ClaimEnd::Waiting { .. }), "{waiting:?}");
+        assert_matches!(waiting, ClaimEnd::Waiting { .. });
     }
 }
 
@@ -208,7 +209,7 @@ async fn busy_job_is_snoozed_although_its_destination_stays_locked(db: PgPool) {
 
     let end = give_back::fail(&db, &claim, Report::new(Kind::Busy, "429")).await.unwrap();
 
-    assert!(matches!(end, ClaimEnd::Waiting { .. }), "{end:?}");
+    assert_matches!(end, ClaimEnd::Waiting { .. });
 }
 
 #[testkit::test(OwnSchema)]
@@ -255,7 +256,7 @@ async fn crash_is_told_from_a_failure_whatever_the_failure_says(db: PgPool) {
     };
     let failed =
         give_back::retry(&db, &claim(&db, &id).await, NOW, "the attempt never ended: says the service").await;
-    assert!(matches!(failed.unwrap(), ClaimEnd::Waiting { .. }));
+    assert_matches!(failed.unwrap(), ClaimEnd::Waiting { .. });
     assert_eq!(crashes().await, 0);
 
     let _vanished = claim(&db, &id).await;

@@ -1,5 +1,7 @@
 //! Enqueue: the second time does nothing, and a conflict affects no other job.
 
+use std::assert_matches;
+
 use serde_json::json;
 use sqlx::PgPool;
 use tailcar::relay::outbox::{Bounds, Cursor, read_due};
@@ -116,7 +118,7 @@ async fn conflict_of_a_single_job_is_an_error_that_names_it(db: PgPool) {
     let other = NewJob { payload: json!({ "other": 1 }), ..job.clone() };
     let error = enqueue_one(&mut tx, &other).await.unwrap_err();
 
-    assert!(matches!(&error, tailcar::Error::Conflict(conflict) if conflict.id == job.id()), "{error:?}");
+    assert_matches!(&error, tailcar::Error::Conflict(conflict) if conflict.id == job.id());
     tx.rollback().await.unwrap();
 }
 
@@ -151,10 +153,10 @@ async fn overlapping_calls_in_opposite_order_do_not_deadlock(db: PgPool) {
 
         other.reverse();
         for pair in one.into_iter().zip(other) {
-            assert!(matches!(
+            assert_matches!(
                 pair,
                 (Enqueued::Created, Enqueued::Known) | (Enqueued::Known, Enqueued::Created)
-            ));
+            );
         }
     }
 }

@@ -1,5 +1,7 @@
 //! A key absorbs a repeat of its request and nothing else, however the job is enqueued.
 
+use std::assert_matches;
+
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
 use sqlx::{AssertSqlSafe, PgPool};
@@ -163,7 +165,7 @@ async fn job_that_the_service_has_cancelled_conflicts_until_it_is_rescheduled(db
     Reminder::cancel(&mut connection, "k").await.unwrap();
 
     let error = request.job("k").enqueue(&mut connection).await.unwrap_err();
-    assert!(matches!(error, Error::Conflict(conflict) if conflict.difference == Difference::Cancelled));
+    assert_matches!(error, Error::Conflict(conflict) if conflict.difference == Difference::Cancelled);
     let tried = sqlx::query_scalar::<_, String>(
         "select outcome from tailcar_try_enqueue_job('reminder', key => 'k')",
     );

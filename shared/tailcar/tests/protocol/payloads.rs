@@ -134,7 +134,7 @@ async fn large_job_is_neither_claimed_nor_ended_in_a_batch_and_arrives_whole_whe
     let answers: Vec<_> = answers.into_iter().map(|answered| answered.answer).collect();
     assert_eq!(answers, [Answer::Won, Answer::Suspect, Answer::Won, Answer::Suspect, Answer::Suspect]);
     let arrived: Value = serde_json::from_str(&claimed(&db, &ids[4]).await.payload).unwrap();
-    assert!(arrived == largest.payload);
+    assert!(arrived == largest.payload, "the payload has changed");
 }
 
 #[testkit::test(OwnSchema)]

@@ -1,5 +1,6 @@
 //! A typed job as a statement for any driver, and the test kit's view of what was enqueued.
 
+use std::assert_matches;
 use std::time::{Duration, SystemTime};
 
 use futures::FutureExt;
@@ -55,7 +56,7 @@ async fn statement_of_a_known_key_does_nothing_and_fails_only_for_a_conflict(db:
     assert!(!run(&db, &note("two").key("k").ignore_conflict()).await.unwrap().1);
     let conflict = run(&db, &note("two").key("k")).await.unwrap_err();
     assert!(conflict.as_database_error().unwrap().is_unique_violation(), "{conflict}");
-    assert!(matches!(note("\0").key("k").statement(), Err(Error::Payload(_))));
+    assert_matches!(note("\0").key("k").statement(), Err(Error::Payload(_)));
     assert_eq!(enqueued::<Note>(&db).await, [note("one")]);
 }
 

@@ -1,6 +1,7 @@
 //! Compares each statement with the table in `job::state`: from every state it moves the row exactly where
 //! `JobStatus::after` says, or changes no column.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use sqlx::PgPool;
@@ -160,10 +161,7 @@ async fn failure_of_the_last_allowed_attempt_is_dead_at_once(db: PgPool) {
     let delay = Duration::from_secs(2);
     for _ in 1..8 {
         let claim = claimed(&db, &id).await.claim;
-        assert!(matches!(
-            give_back::retry(&db, &claim, delay, "why").await.unwrap(),
-            ClaimEnd::Waiting { .. }
-        ));
+        assert_matches!(give_back::retry(&db, &claim, delay, "why").await.unwrap(), ClaimEnd::Waiting { .. });
         testkit::jobs::wait(&db, &id, Duration::ZERO).await;
     }
 
@@ -196,10 +194,10 @@ async fn error_text_that_postgresql_refuses_does_not_keep_the_claim_open(db: PgP
     let claim = claimed(&db, &id).await.claim;
 
     let text = format!("nul \0 and {}", "ü".repeat(100_000));
-    assert!(matches!(
+    assert_matches!(
         give_back::retry(&db, &claim, Duration::ZERO, &text).await.unwrap(),
         ClaimEnd::Waiting { .. }
-    ));
+    );
 
     assert!(row(&db, &id).await["last_error"].as_str().unwrap().starts_with("nul  and ü"));
 }

@@ -1,5 +1,6 @@
 //! A job's key means the same in Rust and in SQL.
 
+use std::assert_matches;
 use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
@@ -72,7 +73,7 @@ async fn key_with_another_payload_is_an_error_and_no_second_job(db: PgPool) {
     let in_rust = enqueue_all(&mut tx, [invoice(18).key("17")]).await;
     let as_text = by_sql(&db, r#"'invoice', '{"tenant": "acme", "number": "17"}', '17'"#).await.unwrap_err();
 
-    assert!(matches!(in_rust, Err(Error::Conflict(_))), "{in_rust:?}");
+    assert_matches!(in_rust, Err(Error::Conflict(_)));
     assert!(as_text.contains(r#"the "invoice" job with the key "17" already exists"#), "{as_text}");
     assert_eq!(whole(&db, "select count(*) from job").await, 1);
 }
@@ -109,7 +110,7 @@ async fn payload_that_json_cannot_hold_is_refused(db: PgPool) {
 
     let refused = Grid([((1, 2), 3)].into()).enqueue(&mut db.acquire().await.unwrap()).await;
 
-    assert!(matches!(refused, Err(Error::Payload(_))), "{refused:?}");
+    assert_matches!(refused, Err(Error::Payload(_)));
 }
 
 #[testkit::test(OwnSchema)]

@@ -1,5 +1,7 @@
 //! SQL checks a schedule and Rust evaluates it, so the evaluator has to read whatever SQL accepts.
 
+use std::assert_matches;
+
 use fastrand::Rng;
 use tailcar::periodic::Schedule;
 
@@ -58,7 +60,7 @@ async fn evaluator_reads_each_expression_that_sql_accepts_and_finds_its_next_tic
     for (cron, _) in accepted {
         let zone = random.choice(chrono_tz::TZ_VARIANTS).unwrap().name();
         let next = Schedule::in_zone(cron, zone).map(|schedule| schedule.next_after(Utc::now()));
-        assert!(matches!(next, Ok(Some(_))), "{cron} in {zone} with SEED={seed}: {next:?}");
+        assert_matches!(next, Ok(Some(_)), "{cron} in {zone} with SEED={seed}: {next:?}");
     }
 }
 

@@ -204,6 +204,6 @@ async fn writer_that_commits_last_wins(db: PgPool) {
         tokio::join!(later, commit);
 
         let left = texts(&db, "select cron from tailcar_schedule_detail").await;
-        assert_eq!(left.first(), Some(&cron).filter(|_| !is_removal), "{first}");
+        assert_eq!(left.first(), (!is_removal).then_some(&cron), "{first}");
     }
 }

@@ -1,5 +1,7 @@
 //! A result commits with its job, by whichever statement completes it, and one that cannot be stored fails the job.
 
+use std::assert_matches;
+
 use tailcar::{Error, OUTPUT_BYTES_MAX, prepare_and_apply};
 
 use super::fixtures::*;
@@ -148,7 +150,7 @@ async fn status_by_key_follows_the_job_and_waiting_ends_at_its_limit(db: PgPool)
         (JobState::Queued, Some(Progress::new(1, 3)), None)
     );
     assert_eq!((&late.id, late.result().unwrap().as_deref()), (&job, Some("3 pages")));
-    assert!(matches!(late.result_as::<u32>(), Err(Error::UnreadableResult(_))));
+    assert_matches!(late.result_as::<u32>(), Err(Error::UnreadableResult(_)));
 }
 
 #[testkit::test(OwnSchema)]

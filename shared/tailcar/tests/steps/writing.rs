@@ -1,5 +1,7 @@
 //! Every way to write a job either applies its options for parts or refuses them.
 
+use std::assert_matches;
+
 use tailcar::{Cancellation, Difference, Error, add_parts};
 
 use super::fixtures::*;
@@ -28,11 +30,11 @@ async fn misplaced_option_is_refused_by_every_writer_before_any_statement(db: Pg
     ] {
         let enqueued = tailcar::enqueue_all(&mut tx, [plain(), request.clone()]).await;
         for error in [request.statement().unwrap_err(), enqueued.unwrap_err()] {
-            assert!(matches!(&error, Error::Payload(invalid) if invalid.reason.contains(reason)), "{error}");
+            assert_matches!(&error, Error::Payload(invalid) if invalid.reason.contains(reason), "{error}");
         }
     }
     let scheduled = plain().parts([Chunk::Succeeds]).schedule(&mut tx, "0 9 * * *", "UTC").await;
-    assert!(matches!(scheduled, Err(Error::Schedule(_))));
+    assert_matches!(scheduled, Err(Error::Schedule(_)));
 
     nested(10).enqueue(&mut tx).await.unwrap();
     tx.commit().await.unwrap();
@@ -82,8 +84,8 @@ async fn parts_are_added_and_cancelled_only_while_their_parent_waits(db: PgPool)
     assert_eq!(status(&db, &added[1].id).await.state, JobState::Cancelled);
     for gone in [parent, Summary {}.key("unknown").id()] {
         let refused = add_parts(&mut connection, &gone, [Chunk::Succeeds]).await.unwrap_err();
-        assert!(matches!(&refused, Error::Parts(why) if why.contains("no part can be added")), "{refused}");
-        assert!(matches!(Failure::from(refused), Failure::Permanent { .. }));
+        assert_matches!(&refused, Error::Parts(why) if why.contains("no part can be added"), "{refused}");
+        assert_matches!(Failure::from(refused), Failure::Permanent { .. });
         assert_eq!(tailcar::cancel_parts(&mut connection, &gone).await.unwrap(), None);
     }
 }

@@ -73,9 +73,7 @@ impl Tls {
         };
         let revocations = match (given(&["sslcrl"], "PGSSLCRL"), given(&["sslcrldir"], "PGSSLCRLDIR")) {
             (None, None) => vec![at_home("root.crl")],
-            (file, folder) => {
-                file.into_iter().chain(folder.as_deref().map(files_in).unwrap_or_default()).collect()
-            }
+            (file, folder) => file.into_iter().chain(folder.as_deref().map_or_default(files_in)).collect(),
         };
         let certificate = given(&["sslcert", "ssl-cert"], "PGSSLCERT").unwrap_or(at_home("postgresql.crt"));
         let key = given(&["sslkey", "ssl-key"], "PGSSLKEY").unwrap_or(at_home("postgresql.key"));
@@ -224,7 +222,7 @@ fn at_home(name: &str) -> String {
     } else {
         env::home_dir().map(|home| home.join(".postgresql"))
     };
-    folder.map(|folder| folder.join(name).to_string_lossy().into_owned()).unwrap_or_default()
+    folder.map_or_default(|folder| folder.join(name).to_string_lossy().into_owned())
 }
 
 fn files_in(folder: &str) -> Vec<String> {

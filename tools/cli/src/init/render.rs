@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context};
 use serde::{Deserialize, Serialize};
 use tailcar::deploy::Needs;
@@ -62,9 +64,13 @@ impl Description {
     pub fn render(&self) -> Result<String, Error> {
         self.check_names()?;
         let mut parts = Environment::new();
-        parts.set_trim_blocks(true);
-        parts.set_lstrip_blocks(true);
-        parts.set_keep_trailing_newline(true);
+        parts.set_syntax(
+            SyntaxConfig::builder()
+                .trim_blocks(true)
+                .lstrip_blocks(true)
+                .keep_trailing_newline(true)
+                .build()?,
+        );
         parts.set_auto_escape_callback(|_| AutoEscape::None);
         parts.set_undefined_behavior(UndefinedBehavior::Strict);
         for (name, text) in PARTS {
@@ -74,7 +80,14 @@ impl Description {
         parts.add_function("build", move |function: &str| description.build(function));
         parts.add_function("heading", |title: &str| format!("# ── {:─<104}", format!("{title} ")));
         parts.add_filter("logical", logical);
-        let values = context! { needs => serde_json::to_string(&self.needs)?, python => self.python, received_queues => self.needs.received_queues, own_times => self.own_times(), concurrency => self.concurrency(), ..Value::from_serialize(self) };
+        let values = context! {
+            needs => serde_json::to_string(&self.needs)?,
+            python => Serde(&self.python),
+            received_queues => Serde(&self.needs.received_queues),
+            own_times => self.own_times(),
+            concurrency => self.concurrency(),
+            ..Value::from(Serde(self))
+        };
         Ok(parts.get_template("template.yaml")?.render(values)?)
     }
 
@@ -90,9 +103,9 @@ impl Description {
 
     /// Derives the times of each destination that has its own timeout, in the proportions of the default times. AWS recommends a
     /// visibility timeout of six function timeouts.
-    fn own_times(&self) -> BTreeMap<&String, Value> {
+    fn own_times(&self) -> Value {
         let times = |timeout: i64| context! { timeout, visibility => 6 * timeout, reconciler_delay => 6 * timeout + 30 };
-        self.timeouts.iter().map(|(name, timeout)| (name, times(*timeout))).collect()
+        Value::from_pairs(self.timeouts.iter().map(|(name, timeout)| (name.as_str(), times(*timeout))))
     }
 
     /// Returns the metadata that tells SAM how to build `function`, which is any function but a Python

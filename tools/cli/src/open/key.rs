@@ -85,7 +85,7 @@ fn start_login(request: &Request, pair: &str) -> Response {
     // The cookie names the port that the client uses. Take that from `Host`, since through an SSH tunnel it differs from the
     // port that this server listens on.
     let port = text(request.headers(), "host").and_then(|host| host.parse::<Authority>().ok()?.port_u16());
-    let port = port.map(|port| format!("; Port={port}")).unwrap_or_default();
+    let port = port.map_or_default(|port| format!("; Port={port}"));
     let cookie = format!("{pair}; HttpOnly; SameSite=Lax; Path=/{port}");
     ([(header::SET_COOKIE, cookie)], Redirect::to(request.uri().path())).into_response()
 }

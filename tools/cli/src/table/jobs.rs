@@ -37,12 +37,12 @@ fn cause_list(causes: &[Value], shown: usize, width: usize) -> String {
     let mut advice: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for cause in shown.iter().map(with_short_error) {
         let text = |field| cell(field, &cause[field]);
-        let of_type = cause["job_type"].as_str().map(|name| format!(" {}", plain(name))).unwrap_or_default();
+        let of_type = cause["job_type"].as_str().map_or_default(|name| format!(" {}", plain(name)));
         let (plus, ending) =
             (if cause["is_capped"] == true { "+" } else { "" }, if cause["jobs"] == 1 { "" } else { "s" });
         let jobs = format!("{}{plus}{of_type} job{ending} in {}", text("jobs"), text("destination"));
         lines.push(format!("{}  {jobs}, last at {}", text("cause"), text("last")));
-        let error = cause["error"].as_str().map(|error| format!(": {}", plain(error))).unwrap_or_default();
+        let error = cause["error"].as_str().map_or_default(|error| format!(": {}", plain(error)));
         lines.push(clipped(&format!("  {}{error}", text("reason")), width));
         advice.entry(text("advice")).or_default().insert(text("reason"));
     }
@@ -186,8 +186,8 @@ fn failures(attempts: &[Value], last_error: &Value) -> String {
 
 fn failed_attempt(attempt: &Value) -> String {
     let redrive = attempt["redrive_generation"].as_u64().filter(|generation| *generation > 0);
-    let redrive = redrive.map(|generation| format!(" after redrive {generation}")).unwrap_or_default();
-    let host = attempt["ran_on"].as_str().map(|host| format!(" on {}", plain(host))).unwrap_or_default();
+    let redrive = redrive.map_or_default(|generation| format!(" after redrive {generation}"));
+    let host = attempt["ran_on"].as_str().map_or_default(|host| format!(" on {}", plain(host)));
     format!("Attempt {}{redrive} failed at {}{host}", attempt["attempt"], cell("at", &attempt["failed_at"]))
 }
 

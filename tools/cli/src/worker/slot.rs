@@ -4,7 +4,6 @@
 //! So its successor starts beside it. A process with [a stuck job](super::state) goes on taking jobs until a better one exists.
 //! Stuck jobs therefore cost only their own threads, however many there are, and need no more than two processes.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -215,7 +214,7 @@ pub(super) async fn start(
 ) -> Option<Process> {
     let started = tokio::select! {
         started = try_start(pool, options, from) => started,
-        never = report_slow_start(kind, pool, options.lease()) => match never {},
+        never = report_slow_start(kind, pool, options.lease()) => never,
     };
     if let Err(refusal) = &started
         && !pool.is_over()
@@ -226,7 +225,7 @@ pub(super) async fn start(
     started.ok()
 }
 
-async fn report_slow_start(kind: Kind, pool: &Pool, patience: Duration) -> Infallible {
+async fn report_slow_start(kind: Kind, pool: &Pool, patience: Duration) -> ! {
     loop {
         sleep(patience).await;
         let why = format!(

@@ -197,7 +197,7 @@ impl<'s> File<'s> {
     fn summary(&self, zone: Tz) -> String {
         let Content { bars, items, .. } = &self.content;
         let span = self.content.span().map(|span| span.map(|at| at.with_timezone(&zone).format("%F %R")));
-        let span = span.map(|[first, last]| format!(", {first} to {last}")).unwrap_or_default();
+        let span = span.map_or_default(|[first, last]| format!(", {first} to {last}"));
         match self.source.map(|source| source.kind) {
             Some(FileKind::Bars) => {
                 let closes: BTreeMap<_, _> =

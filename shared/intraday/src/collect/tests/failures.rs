@@ -1,5 +1,7 @@
 //! A source, the bucket or the database fails: no bar is lost, and no other window is affected.
 
+use std::assert_matches;
+
 use serde_json::json;
 use sqlx::PgPool;
 
@@ -17,7 +19,7 @@ async fn artifact_that_can_not_be_written_leaves_nothing_and_the_next_run_catche
 
     let failed = bench.ask(json!({ "dataset": "us8", "at": instant("13:31:00") })).await;
 
-    assert!(matches!(failed, Err(CollectError::Artifact(_))));
+    assert_matches!(failed, Err(CollectError::Artifact(_)));
     assert_eq!(bench.counts().await, RowCounts::default());
     *bench.collector.artifacts.broken.lock().unwrap() = false;
     assert_eq!(bench.at("13:32:00").await.windows.opened.len(), 2);

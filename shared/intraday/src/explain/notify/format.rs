@@ -39,8 +39,7 @@ fn is_ntfy(url: &Url) -> bool {
 fn for_slack_and_discord(message: &Message) -> Value {
     let Message { text, link } = message;
     let escaped = text.chars().flat_map(|c| r"\*_~`|[]<>".contains(c).then_some('\\').into_iter().chain([c]));
-    let discord =
-        escaped.collect::<String>() + &link.as_ref().map(|link| format!(" <{link}>")).unwrap_or_default();
+    let discord = escaped.collect::<String>() + &link.as_ref().map_or_default(|link| format!(" <{link}>"));
     json!({
         "text": message.to_string().replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
         "mrkdwn": false,

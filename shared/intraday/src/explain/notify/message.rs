@@ -46,9 +46,9 @@ impl Message {
         let price =
             if key.is_market() { String::new() } else { format!(" to {}", rounded(prices.crossing.close)) };
         let day = since_close.filter(|_| key.rule != Rule::PreviousClose);
-        let day = day
-            .map(|change| format!(" ({} since the {})", signed(change), dataset.previous_close_name()))
-            .unwrap_or_default();
+        let day = day.map_or_default(|change| {
+            format!(" ({} since the {})", signed(change), dataset.previous_close_name())
+        });
         Self::new(
             &format!("{who} {},{price} at {}{day}.{remark}", movement(evidence, zone), clock(key.at, zone)),
             cause.map(|news| (CAUSE, news)).or_else(|| Some((EVENT, evidence.newest_event()?))),

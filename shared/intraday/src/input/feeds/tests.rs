@@ -313,7 +313,7 @@ fn text_is_markup_only_where_its_format_says_so() {
 }
 
 fn shown(item: &FeedItem) -> String {
-    let published = item.published_at.map(crate::instant::text).unwrap_or_default();
+    let published = item.published_at.map_or_default(crate::instant::text);
     format!("{published} {} {}", item.title, item.link.as_ref().map_or("", Url::as_str))
 }
 

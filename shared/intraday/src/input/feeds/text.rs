@@ -2,8 +2,6 @@
 //!
 //! Markup is read tag by tag, never as a tree, so that time and memory grow only with its length.
 
-use std::convert::Infallible;
-
 use html5gum::emitters::callback::{Callback, CallbackEmitter, CallbackEvent};
 use html5gum::{Span, Tokenizer};
 
@@ -120,8 +118,8 @@ struct Text {
     hidden: bool,
 }
 
-impl Callback<Infallible, ()> for &mut Text {
-    fn handle_event(&mut self, event: CallbackEvent<'_>, _: Span<()>) -> Option<Infallible> {
+impl Callback<!, ()> for &mut Text {
+    fn handle_event(&mut self, event: CallbackEvent<'_>, _: Span<()>) -> Option<!> {
         match event {
             CallbackEvent::OpenStartTag { name } => {
                 self.hidden = HIDDEN.contains(&name);

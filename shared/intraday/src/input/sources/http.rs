@@ -288,7 +288,7 @@ impl Run<'_> {
     /// Counts `length` bytes towards the limit of the whole source.
     fn count(&self, length: usize) -> Result<(), FetchError> {
         let subtract = |left: u64| left.checked_sub(length as u64);
-        let updated = self.bytes_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
+        let updated = self.bytes_left.try_update(Ordering::Relaxed, Ordering::Relaxed, subtract);
         updated.map(drop).map_err(|_| FetchError::TooLarge(self.source.max_bytes))
     }
 

@@ -58,7 +58,7 @@ pub(super) fn question(request: &Request, source: &InputSource, dataset: &Datase
     let spelled: Vec<_> = symbols.iter().map(|symbol| source.shape.symbols.spelling(symbol)).collect();
     let company = ask.instruments.first().map(|at| &dataset.instruments[*at]);
     Question {
-        company: company.map(|one| one.names.first().unwrap_or(&one.symbol).clone()).unwrap_or_default(),
+        company: company.map_or_default(|one| one.names.first().unwrap_or(&one.symbol).clone()),
         name: match symbols[..] {
             [symbol] => symbol.to_owned(),
             _ => symbol_in_url(request, source, dataset).unwrap_or_else(|| RESPONSE.to_owned()),

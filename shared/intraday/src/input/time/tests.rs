@@ -1,5 +1,7 @@
 //! One instant in every form, and the forms that have no single meaning.
 
+use std::assert_matches;
+
 use chrono_tz::{America, Asia, Europe};
 
 use super::*;
@@ -94,7 +96,7 @@ fn text_without_a_time_that_the_calendar_covers_is_refused() {
     ] {
         assert_eq!(read(text, None), Err(TimeError::Unknown), "{text}");
     }
-    assert!(matches!(read("2018-03-11 02:30:00", None), Err(TimeError::Gap(_))));
+    assert_matches!(read("2018-03-11 02:30:00", None), Err(TimeError::Gap(_)));
 }
 
 #[test]
@@ -115,7 +117,7 @@ fn declared_format_binds_bars_but_news_may_also_have_a_standard_date() {
         Shape { time: Some("%d/%m/%Y %H:%M".to_owned()), zone: Some(Europe::Berlin), ..Shape::default() };
     let reader = TimeReader::new(&shape, Tz::UTC);
     assert_eq!(reader.instant("3/4/2018 16:01"), expected());
-    assert!(matches!(reader.instant("2018-04-03 16:01"), Err(TimeError::NotAsDeclared(_))));
+    assert_matches!(reader.instant("2018-04-03 16:01"), Err(TimeError::NotAsDeclared(_)));
     assert_eq!(reader.publication("2018-04-03 16:01"), expected());
 }
 

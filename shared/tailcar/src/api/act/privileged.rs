@@ -1,8 +1,6 @@
 //! Deletes and copies jobs over HTTP, for JSON requests and for the console's forms. These two actions are *privileged*: they
 //! are refused unless they have been enabled.
 
-use std::convert::Infallible;
-
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
@@ -19,9 +17,9 @@ use crate::repair::operator::privileged::{Action, Permission, Report, Request, a
 use crate::repair::operator::{BadRequest, Error};
 
 impl<S: Sync> FromRequestParts<S> for Permission {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, !> {
         Ok(parts.extensions.get().copied().unwrap_or_else(Self::of_host))
     }
 }

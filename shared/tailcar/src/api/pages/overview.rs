@@ -92,7 +92,7 @@ fn verdict(title: &str, pipeline: &Pipeline) -> Markup {
 /// Returns the HTML id of a problem. The script that refreshes the page recognises the problem by it, even when the numbers in
 /// the problem's text change.
 fn problem_id(problem: &Finding) -> String {
-    let of_type = problem.job_type.as_ref().map(|job_type| format!("-{job_type}")).unwrap_or_default();
+    let of_type = problem.job_type.as_ref().map_or_default(|job_type| format!("-{job_type}"));
     format!("{}-{}{of_type}", problem.kind.name(), problem.destination.as_deref().unwrap_or_default())
 }
 

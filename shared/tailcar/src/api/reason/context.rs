@@ -181,7 +181,7 @@ impl Context {
         job_type: &str,
         started_at: Option<DateTime<Utc>>,
     ) -> Baseline {
-        let times = self.last_week.get(job_type).map(|counts| counts.running).unwrap_or_default();
+        let times = self.last_week.get(job_type).map_or_default(|counts| counts.running);
         let run_seconds = started_at.and_then(|at| (self.now - at).num_seconds().try_into().ok());
         let is_in_worker = self.rows.workers.live().any(|worker| worker.runs(destination));
         Baseline::new(times, run_seconds.unwrap_or(0), is_in_worker)

@@ -34,7 +34,7 @@ pub fn dead_jobs(each: &Destination, evidence: &Evidence) -> Option<Finding> {
     let largest = causes.first()?;
     let job_type =
         largest.job_type.clone().filter(|_| causes.iter().all(|cause| cause.job_type == largest.job_type));
-    let of_type = job_type.as_ref().map(|job_type| format!(", of type {job_type}")).unwrap_or_default();
+    let of_type = job_type.as_ref().map_or_default(|job_type| format!(", of type {job_type}"));
     let summary =
         format!("{} in {name}{of_type}", plural(at_least(each.dead, is_capped(each.dead)), "dead job"));
     let (advice, link) = if largest.jobs == each.dead || largest.advice == IN_REMOVED_DESTINATION {

@@ -40,7 +40,7 @@ pub(crate) async fn read(db: &PgPool) -> Result<Record, Error> {
         "#
     );
     let runner = if_readable(runner.fetch_optional(db).fault_point("runner::stacks::read").await)?;
-    let (stacks, changed_at) = runner.map(|row| (row.stacks, row.stacks_changed_at)).unwrap_or_default();
+    let (stacks, changed_at) = runner.map_or_default(|row| (row.stacks, row.stacks_changed_at));
     let since = |time: DateTime<Utc>| (lanes.now - time).to_std().unwrap_or_default();
     Ok(Record {
         stacks,

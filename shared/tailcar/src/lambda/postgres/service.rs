@@ -1,6 +1,5 @@
 //! A connection pool for the user's own service, which logs in as Tailcar's Lambda functions do.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,8 +44,8 @@ pub async fn connect(options: PgPoolOptions) -> Result<PgPool, Failed> {
     tokio::spawn(async move {
         tokio::select! {
             () = keeper.pool().close_event() => {}
-            never = keeper.run() => match never {},
-            never = notice_failures(keeper.pool()) => match never {},
+            never = keeper.run() => never,
+            never = notice_failures(keeper.pool()) => never,
         }
     });
     Ok(db)
@@ -56,7 +55,7 @@ pub async fn connect(options: PgPoolOptions) -> Result<PgPool, Failed> {
 ///
 /// The `Keeper`, which renews the login, has to be told that a login has failed. `pool::acquire` tells it, whereas the service's
 /// own statements use the pool directly and do not.
-async fn notice_failures(db: &PgPool) -> Infallible {
+async fn notice_failures(db: &PgPool) -> ! {
     loop {
         sleep(WATCH_INTERVAL).await;
         if db.num_idle() == 0 && db.size() < db.options().get_max_connections() {

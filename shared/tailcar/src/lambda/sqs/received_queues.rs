@@ -46,7 +46,7 @@ mod tests {
         let variables = [("RECEIVED_QUEUE_ARNS", queues), ("OWN_QUEUE_PREFIX", "arn:1:shop")];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let checked = Reader::run(variables.into(), |env| refuse_own(env, ["mail".to_owned()].iter()));
-        checked.err().map(|error| error.to_string()).unwrap_or_default()
+        checked.err().map_or_default(|error| error.to_string())
     }
 
     #[test]

@@ -33,7 +33,7 @@ pub(crate) struct Receiver {
 
 impl Receiver {
     pub fn new(aws: &SdkConfig, url: &str) -> Result<Self, String> {
-        let timeouts = aws.timeout_config().map(TimeoutConfig::to_builder).unwrap_or_default();
+        let timeouts = aws.timeout_config().map_or_default(TimeoutConfig::to_builder);
         let config =
             super::config_for(aws, url)?.timeout_config(timeouts.operation_timeout(CALL_TIMEOUT).build());
         let client = Client::from_conf(config.build());

@@ -48,7 +48,7 @@ impl SqsSender {
     /// Returns the region, the account and the name of the queue at `url`. They decide where a call goes, unlike the URL's host.
     #[cfg(feature = "worker")]
     pub(crate) fn queue_at(&self, url: &str) -> String {
-        let region = self.0.config().region().map(ToString::to_string).unwrap_or_default();
+        let region = self.0.config().region().map_or_default(ToString::to_string);
         let mut path = url.trim_end_matches('/').rsplit('/');
         let (name, account) = (path.next().unwrap_or_default(), path.next().unwrap_or_default());
         format!("{region}/{account}/{name}")

@@ -2,7 +2,6 @@
 //! memory, and the consumers run their jobs in batches and within a time limit, as on AWS.
 
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -111,7 +110,7 @@ impl Components {
             let ended = tokio::select! {
                 value = stop => Ok(value),
                 error = self.until_deployed(), if !self.takes_over => Err(error),
-                never = Box::pin(self.keep_up()) => match never {},
+                never = Box::pin(self.keep_up()) => never,
             };
             self.is_stopping.set(true);
             ended
@@ -162,7 +161,7 @@ impl Components {
     ///
     /// While no queue has messages waiting, a job that is due and not running must have lost its message. So this then looks
     /// every second, and otherwise only once a minute.
-    async fn reconcile(&self) -> Infallible {
+    async fn reconcile(&self) -> ! {
         let pace = Pace { safe_delay: 2 * TICK, longest_delay: 2 * TICK, ..Pace::default() };
         let (position, mut last_run) = (Mutex::default(), Instant::now());
         loop {
@@ -181,7 +180,7 @@ impl Components {
     ///
     /// The last two are left out if `TAILCAR_TAKE_OVER` has let this process run on the database of a deployed pipeline. That
     /// deployment may keep its rows for longer than the default.
-    async fn keep_up(&self) -> Infallible {
+    async fn keep_up(&self) -> ! {
         let upkeep = &self.upkeep;
         tokio::select! {
             never = self.reconcile() => never,
@@ -194,7 +193,7 @@ impl Components {
         }
     }
 
-    async fn hold_and_schedule(&self) -> Infallible {
+    async fn hold_and_schedule(&self) -> ! {
         loop {
             let assignment = if self.takes_over { None } else { Some(self.upkeep.hold().await) };
             self.upkeep.enqueue_periodic(assignment.as_ref()).await;

@@ -1,6 +1,5 @@
 //! Logs the integration events of a local run. They stay unsent, so none is lost if the database turns out to be a real one.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use sqlx::PgPool;
@@ -22,7 +21,7 @@ struct Event {
 }
 
 /// Logs each event for one of `queues` once, and looks for new ones after each `pause`.
-pub(super) async fn log(db: &PgPool, queues: &[String], pause: Duration) -> Infallible {
+pub(super) async fn log(db: &PgPool, queues: &[String], pause: Duration) -> ! {
     let (mut seen, mut most) = (Vec::new(), EARLIER_MAX);
     loop {
         if let Some(events) = step("event log", newest_unsent(db, queues, &seen)).await {

@@ -44,7 +44,7 @@ pub(super) async fn run(pipeline: Pipeline, login: Option<Arc<dyn Source>>) -> R
     let pages = pages::listen(settings.port, components.db.clone()).await?;
     tokio::select! {
         ended = components.run_until(interrupted) => ended,
-        never = Box::pin(keeper.run()) => match never {},
+        never = Box::pin(keeper.run()) => never,
         ended = pages => Ok(ended?),
         ended = Box::pin(answer_invocations(&components.db)), if is_watched() => ended,
     }

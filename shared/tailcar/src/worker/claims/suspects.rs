@@ -5,7 +5,6 @@
 //! the job at fault crashes again, which makes it a *culprit*. A suspect is also kept from running beside any job's last
 //! attempt, because a crash would make that job DEAD.
 
-use std::convert::Infallible;
 use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
@@ -137,7 +136,7 @@ pub(in crate::worker) enum ExclusionGuard<'a> {
 impl ExclusionGuard<'_> {
     /// Releases each of the job's locks once its time limit has passed, so that a job that runs for very long does not block
     /// other jobs for ever. It never returns, and is dropped when the job ends.
-    pub async fn expire(self, lease: Duration) -> Infallible {
+    pub async fn expire(self, lease: Duration) -> ! {
         sleep(lease * LAST_ATTEMPTS_LEASES).await;
         match self {
             Self::Suspect(_suspect, last_attempts) => {

@@ -3,7 +3,6 @@
 //! The thread has a tokio runtime and a connection of its own. So leases are still renewed if a handler blocks a thread of the
 //! service's runtime, or if the service takes every connection of its pool.
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +28,7 @@ const STOP_TIME: Duration = Duration::from_millis(500);
 pub(in crate::worker) struct Renewer {
     /// Tells the thread to stop. The value sent is itself a sender, which the thread drops once it has written the last
     /// heartbeat, so that `stop` can wait for that.
-    stop: oneshot::Sender<oneshot::Sender<Infallible>>,
+    stop: oneshot::Sender<oneshot::Sender<!>>,
 }
 
 impl Renewer {
@@ -45,7 +44,7 @@ impl Renewer {
                 let own = BoundedPool::watched_by(Watchdog::new(&dedicated_pool(&pools.main), TRY_TIME));
                 let stopped = tokio::select! {
                     stopped = stopping => stopped,
-                    never = Box::pin(keep_renewing(&own, &pools, &leases, &mut heartbeat)) => match never {},
+                    never = Box::pin(keep_renewing(&own, &pools, &leases, &mut heartbeat)) => never,
                 };
                 if let Ok(_is_writing) = stopped {
                     drop(own.run_within(TRY_TIME, async |db| heartbeat.write(db, &leases, true).await).await);
@@ -71,12 +70,7 @@ fn dedicated_pool(pool: &PgPool) -> PgPool {
     like_pool.acquire_timeout(TRY_TIME).connect_lazy_with((*pool.connect_options()).clone())
 }
 
-async fn keep_renewing(
-    own: &BoundedPool,
-    pools: &Pools,
-    leases: &Leases,
-    heartbeat: &mut Heartbeat,
-) -> Infallible {
+async fn keep_renewing(own: &BoundedPool, pools: &Pools, leases: &Leases, heartbeat: &mut Heartbeat) -> ! {
     loop {
         // The login is copied in each round, since the service may have given its own pool a new password.
         own.db().set_connect_options(pools.share_login());

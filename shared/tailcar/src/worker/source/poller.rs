@@ -8,7 +8,6 @@
 //! for every destination. Each destination then runs its own statement, and reports the error if that fails too.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use sqlx::PgConnection;
@@ -53,7 +52,7 @@ impl Poller {
     /// `db` has the few connections for the worker's own statements, and `upkeep` is the part of them that background work may
     /// use. `rescan` searches far back for events that were committed late, which can be slow. So it uses only `upkeep`, which
     /// leaves a connection for claiming and completing jobs.
-    pub async fn run(&self, db: &BoundedPool, upkeep: &BoundedPool, status: &Status) -> Infallible {
+    pub async fn run(&self, db: &BoundedPool, upkeep: &BoundedPool, status: &Status) -> ! {
         tokio::select! {
             never = self.rescan(upkeep) => never,
             never = self.poll_between_rescans(db) => never,
@@ -64,7 +63,7 @@ impl Poller {
     /// Searches again and again for events that were committed late, at a position which their destination's cursor has already
     /// passed. The longer a search takes, the longer the pause after it. Each search also polls the idle destinations, which
     /// saves a statement.
-    async fn rescan(&self, db: &BoundedPool) -> Infallible {
+    async fn rescan(&self, db: &BoundedPool) -> ! {
         loop {
             if let Some(rescan) = self.rescans.due() {
                 self.poll(db, Some(rescan)).await;
@@ -76,7 +75,7 @@ impl Poller {
 
     /// Polls the idle destinations whenever [`rescan`](Self::rescan) has not done so for a while. That loop normally polls them
     /// as part of its search for events that were committed late, but it runs seldom while the search is slow.
-    async fn poll_between_rescans(&self, db: &BoundedPool) -> Infallible {
+    async fn poll_between_rescans(&self, db: &BoundedPool) -> ! {
         loop {
             if timeout(BETWEEN_RESCANS, self.rescanned.notified()).await.is_err() {
                 self.poll(db, None).await;
@@ -87,7 +86,7 @@ impl Poller {
     /// Polls within milliseconds after this process has run or enqueued a job, since more work is likely then. The pause doubles
     /// after each poll, up to [`longest_pause`]. Once that is [`IDLE`], this loop rests, and leaves the polling to `rescan` and
     /// `poll_between_rescans`. A long poll needs no pause after it.
-    async fn poll_after_activity(&self, db: &BoundedPool, status: &Status) -> Infallible {
+    async fn poll_after_activity(&self, db: &BoundedPool, status: &Status) -> ! {
         let mut hints = hint::subscribe();
         let (mut pause, mut poll_at, mut active_at) = (IDLE, Instant::now() + IDLE, None);
         let mut is_watching = false;

@@ -1,5 +1,6 @@
 //! Whichever node crashes, each order is applied once. Without the fence it is not.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -175,7 +176,7 @@ async fn orders_survive_random_crashes(outboxes: &[usize]) {
         while taken.get() < ORDERS {
             let ids = [taken.replace(taken.get() + 1)];
             while let Err(error) = place(&cluster.owner[*node], &ids).await {
-                assert!(matches!(error, tailcar::Error::Database(_)), "{error:?}");
+                assert_matches!(error, tailcar::Error::Database(_));
                 sleep(PAUSE).await;
             }
         }

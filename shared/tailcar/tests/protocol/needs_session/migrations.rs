@@ -1,5 +1,7 @@
 //! Migrations run once and in order, and a changed one is refused.
 
+use std::assert_matches;
+
 use sqlx::migrate::{Migration, MigrationType, Migrator};
 use sqlx::{PgPool, SqlSafeStr};
 use tailcar::Error;
@@ -31,7 +33,7 @@ async fn edited_migration_is_refused_and_leaves_no_lock_behind(db: PgPool) {
 
     for _ in 0..2 {
         let error = migrate_own(&db, &own("select 2".into_sql_str())).await.unwrap_err();
-        assert!(matches!(error, Error::Migration(_)), "{error:?}");
+        assert_matches!(error, Error::Migration(_));
         assert!(!error.is_transient());
     }
 }

@@ -1,5 +1,6 @@
 //! The dead-letter consumer: which messages it deletes, which it leaves, and for how long it hides them.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::error::Error as StdError;
 use std::sync::Mutex;
@@ -174,10 +175,10 @@ async fn event_that_can_not_be_answered_fails_before_anything_moves(db: PgPool) 
     for id in [json!(""), json!(null), json!(7)] {
         nameless["messageId"] = id;
         let refused = dead_letter.handle(&event(&[good.clone(), nameless.clone()])).await;
-        assert!(matches!(refused, Err(Error::Event(_))), "{refused:?}");
+        assert_matches!(refused, Err(Error::Event(_)));
     }
     for odd in [json!(null), json!({}), json!("scheduled"), json!([good])] {
-        assert!(matches!(dead_letter.handle(&odd).await, Err(Error::Event(_))), "{odd}");
+        assert_matches!(dead_letter.handle(&odd).await, Err(Error::Event(_)), "{odd}");
     }
 
     assert_eq!(status(&db, &job_id).await, "PENDING");
@@ -193,7 +194,7 @@ async fn database_away_fails_the_invocation_as_a_whole(db: PgPool) {
 
     for records in [[record("m", body(&job_id, 0))], [record("m", "not json")]] {
         let failed = dead_letter.handle(&event(&records)).await;
-        assert!(matches!(failed, Err(Error::Database(_))), "{failed:?}");
+        assert_matches!(failed, Err(Error::Database(_)));
     }
 }
 

@@ -1,5 +1,7 @@
 //! Requests as an operator sends them.
 
+use std::assert_matches;
+
 use serde_json::json;
 use sqlx::PgPool;
 use tailcar::repair::operator::{Error, answer};
@@ -52,7 +54,7 @@ async fn request_that_is_not_clear_does_nothing_and_leaves_no_record(db: PgPool)
 
     let refused = answer(&db, &json!({ "action": "redrive", "job_ids": [job_id], "who": "ada" })).await;
 
-    assert!(matches!(&refused, Err(Error::BadRequest(_))), "{refused:?}");
+    assert_matches!(&refused, Err(Error::BadRequest(_)));
     assert_eq!(refused.unwrap_err().to_string(), "bad request: why must be a single line of text");
     assert_eq!(status(&db, &job_id).await, "DEAD");
     let records: i64 =

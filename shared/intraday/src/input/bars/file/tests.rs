@@ -2,6 +2,8 @@
 
 mod configured;
 
+use std::assert_matches;
+
 use chrono::{DateTime, Utc};
 
 use super::*;
@@ -297,7 +299,7 @@ fn bars_shorter_than_a_minute_are_refused_with_one_error() {
     for seconds in [1, 5, 30, -15] {
         let found = timed((0..70).map(|row| (row * seconds, 1)));
         assert!(found.incomplete && found.bars.is_empty(), "{seconds}");
-        assert!(matches!(&found.errors.kept[..], [one] if one.message.contains("shorter than a minute")));
+        assert_matches!(&found.errors.kept[..], [one] if one.message.contains("shorter than a minute"));
     }
     let with_last_quotes = [0, 60, 120, 125, 130, 135].map(|second| (second, 1));
     assert_eq!(timed(with_last_quotes.into_iter()).bars.len(), 3);

@@ -22,7 +22,7 @@ fn places(address: &str) -> [(String, String); 6] {
 /// The path of a request, followed by its key header as a parameter.
 fn echo(request: &str) -> String {
     let header = request.lines().find_map(|line| line.strip_prefix("x-api-key: "));
-    request.split(' ').nth(1).unwrap().to_owned() + &header.map(|key| format!("?k={key}")).unwrap_or_default()
+    request.split(' ').nth(1).unwrap().to_owned() + &header.map_or_default(|key| format!("?k={key}"))
 }
 
 /// The items of a source, and all that would be shown or stored of it.

@@ -1,5 +1,7 @@
 //! What a source's configuration changes about its bars.
 
+use std::assert_matches;
+
 use super::*;
 use crate::input::error::Severity;
 
@@ -170,7 +172,7 @@ fn milliseconds_since_midnight_take_their_date_from_the_file() {
         summary(&format!("{columns}\nprice_unit = '0.0001'"), "20180404_amd_minute_trade.csv", row),
         ["13:30 AMD 9.5"]
     );
-    assert!(matches!(&summary(columns, "20180404_amd.csv", row)[..], [only] if only.contains("price_unit")));
+    assert_matches!(&summary(columns, "20180404_amd.csv", row)[..], [only] if only.contains("price_unit"));
     assert!(summary(columns, "amd.csv", row)[0].contains("the date in the file's name"));
 }
 
@@ -192,10 +194,8 @@ fn bars_of_several_minutes_are_refused_and_a_few_thin_ones_are_not() {
 fn point_that_may_separate_thousands_needs_the_decimal_mark() {
     let text = "t;o;h;l;c;v\n1522848600;998;998;998;998;5\n1522848660;1.002;1.002;1.002;1.002;5\n";
     for text in [text.to_owned(), text.replace(';', "\t"), text.replace("998", "1.001")] {
-        assert!(
-            matches!(&summary("", "AMD.csv", &text)[..], [only] if only.contains("set `decimal`")),
-            "{text}"
-        );
+        assert_matches!(&summary("", "AMD.csv", &text)[..], [only] if only.contains("set `decimal`"),
+            "{text}");
         assert_eq!(summary("decimal = ','", "AMD.csv", &text)[1], "13:31 AMD 1002");
     }
     assert_eq!(summary("", "AMD.csv", &text.replace("998", "0.998"))[1], "13:31 AMD 1.002");
@@ -204,7 +204,7 @@ fn point_that_may_separate_thousands_needs_the_decimal_mark() {
 #[test]
 fn decimal_comma_that_was_set_for_another_file_multiplies_no_price() {
     let text = "t,o,h,l,c,v\n1522848600,8.179,8.179,8.179,8.179,5\n";
-    assert!(matches!(&summary("decimal = ','", "AMD.csv", text)[..], [only] if only.contains("1,000 times")));
+    assert_matches!(&summary("decimal = ','", "AMD.csv", text)[..], [only] if only.contains("1,000 times"));
 
     assert_eq!(summary("decimal = ','", "AMD.csv", &text.replace(',', ";")), ["13:30 AMD 8179"]);
     let quoted = text.replacen("8.179", "\"8.179,0\"", 1);
