@@ -28,7 +28,7 @@ SETTINGS = {
 
 
 def run(words):
-    """Takes the measurements whose names contain one of `words`. Without words it takes all, and draws both charts."""
+    """Takes the measurements whose names contain one of `words`. Without words it takes all. Redraws the charts they cover."""
     with step("Compiling the queues") as compiling:
         run_logged(["cargo", "build", *PACKAGE], HOME / "logs/bench.log", compiling, cwd=PROJECT, env={**os.environ, **CARGO_COUNTS})
     postgres.SETTINGS.update(SETTINGS)
@@ -46,7 +46,7 @@ def run(words):
         backup.write(backups)
         if {"Tailcar", "River"} <= {each.title for each in backups}:
             (PROJECT / "docs/backup.svg").write_text(backup.draw(backups))
-        if not words:
+        if not words or all(any(word in work for word in words) for work in chart.PANELS):
             (PROJECT / "docs/benchmarks.svg").write_text(chart.draw(values))
     return measured.returncode
 

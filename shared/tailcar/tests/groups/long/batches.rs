@@ -39,7 +39,10 @@ async fn group_keeps_its_order_with_and_without_keys(db: PgPool) {
         commit(&outbox, &batch).await;
 
         let in_line = outbox.text("select string_agg(job_id, '' order by place) from tailcar_turn").await;
-        assert!(in_line == batch.iter().map(|job| job.id().to_string()).collect::<String>());
+        assert!(
+            in_line == batch.iter().map(|job| job.id().to_string()).collect::<String>(),
+            "the order has changed"
+        );
         assert_eq!(outbox.text(STATEMENTS).await, statements);
     }
 }
