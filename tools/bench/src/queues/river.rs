@@ -1,6 +1,5 @@
 //! River: the one peer that also keeps finished jobs, has unique keys, and can complete a job in its handler's transaction.
 
-use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -141,7 +140,7 @@ impl<const HAS_KEYS: bool> Queue for River<HAS_KEYS> {
 
 impl Transactional for River {
     async fn apply(self: &Arc<Self>, meter: &Meter, batch: usize, transaction: Transaction, jobs: usize) {
-        assert_matches!(transaction, Transaction::Own, "River's jobs share no transaction");
+        assert!(matches!(transaction, Transaction::Own), "River's jobs share no transaction");
         self.measure(meter, batch, true, jobs).await;
     }
 }
