@@ -17,15 +17,15 @@ COSTS = {
 }
 
 GOALS = [
-    ("take and finish, no rows written, each at its best batch size", "finish-", "graphile_worker", "rate", 1.0),
-    ("a row written in each job's own transaction", "row-own", "pgmq", "rate", 1.0),
-    ("enqueue one by one from Rust", "enqueue-rust", "pgmq", "rate", 0.85),
-    ("the same from SQL, by database CPU", "enqueue-sql", "pgmq", "database CPU", 0.8),
-    ("enqueue in bulk", "enqueue-bulk", "graphile_worker", "rate", 1.0),
-    ("a row in each job's own transaction, 1 ms from the database", "row-far", "pgmq", "rate", 1.0),
-    ("the same beside River", "row-far", "River", "rate", 1.0),
+    ("take and finish, no rows written, each at its best batch size", "finish-", "graphile_worker", 1.0),
+    ("a row written in each job's own transaction", "row-own", "pgmq", 1.0),
+    ("enqueue one by one from Rust", "enqueue-rust", "pgmq", 1.0),
+    ("the same from SQL", "enqueue-sql", "pgmq", 0.75),
+    ("enqueue in bulk", "enqueue-bulk", "graphile_worker", 1.2),
+    ("a row in each job's own transaction, 1 ms from the database", "row-far", "pgmq", 1.0),
+    ("the same beside River", "row-far", "River", 1.0),
 ]
-"""The title, how the name of the work begins, the peer, the unit, and the share of the peer's speed that Tailcar should reach."""
+"""The title, how the name of the work begins, the peer, and the share of the peer's rate that Tailcar should reach."""
 
 
 def write(values):
@@ -40,9 +40,9 @@ def write(values):
     table(["condition", "share of the rate without it"], [[name, _ratio(values, name, plain, "rate")] for name, plain in pairs])
 
     goals = []
-    for title, work, peer, unit, least in GOALS:
+    for title, work, peer, least in GOALS:
         if (ours := best(values, work, "Tailcar")) and (theirs := best(values, work, peer)):
-            ratios = (_ratio(values, ours, theirs, by) for by in (unit, "database CPU"))
+            ratios = (_ratio(values, ours, theirs, by) for by in ("rate", "database CPU"))
             goals.append([title, f"{ours} : {theirs}", least, *ratios])
     if (grouped := "path-groups/Tailcar") in names and (plain := "path-10/Tailcar") in names:
         ratios = (_ratio(values, grouped, plain, by) for by in ("rate", "database CPU"))
