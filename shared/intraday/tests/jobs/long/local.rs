@@ -176,7 +176,7 @@ async fn watch_list_gets_its_names_the_last_sessions_and_their_causes(db: PgPool
         for (origin, status) in [("http://example.org", 403), (address.trim_end_matches('/'), 200)] {
             let form = client.post(format!("{address}pipeline/actions")).header("origin", origin);
             let form = form.header("content-type", "application/x-www-form-urlencoded");
-            let answer = form.body("action=pause&seconds=60&destination=news&why=test").send().await.unwrap();
+            let answer = form.body("action=pause&length=1&destination=news&why=test").send().await.unwrap();
             assert_eq!(answer.status(), status, "{origin}");
         }
     };
