@@ -136,7 +136,7 @@ def fill_celery() -> None:
 def in_django(queue: str, flags: str, models: int = 0, max_age: int = 0) -> Entrant:
     variables = f"env PYTHONPATH=src:bench_service QUEUE={queue} CONN_MAX_AGE={max_age}"
     manage = "python bench_service/manage.py"
-    jobs = JOBS if max_age or (queue == "Tailcar" and not models) else TASKS
+    jobs = JOBS if max_age else TASKS
     enqueue = [*f"{variables} {manage} shell -v0 -c".split(), f"from shop.tasks import enqueue; list(map(enqueue, range({jobs})))"]
     worker = f"{manage} tailcar worker --preload" if queue == "Tailcar" else f"celery --app=shop worker {ALONE}"
     return Entrant(partial(subprocess.check_call, enqueue), [f"{variables} MODELS={models} {worker} {flags}"], jobs)

@@ -1,6 +1,5 @@
 """How often a worker's process waits for the database during a job that inserts one row, and what may share a round trip."""
 
-import json
 from itertools import pairwise
 
 import pooler
@@ -19,6 +18,7 @@ driver = load({!r})
 pipeline = driver.pipeline()
 pipeline.transaction(WORK)(driver.write)
 """
+KEPT = '{"CONN_MAX_AGE": 600}'
 TASKS = "from task_app import *\n"
 UNHEARD = "signals.task_finished.disconnect(receive)\n"
 LOGGED = "import logging; log = logging.getLogger(FRAMEWORK); log.setLevel('INFO'); log.addHandler(logging.StreamHandler())"
@@ -55,25 +55,24 @@ def test_transaction_begins_with_its_guard_and_commits_with_its_completion(host,
 
 
 @pytest.mark.parametrize(
-    ("name", "source", "database", "expected"),
+    ("name", "source", "expected"),
     [
-        ("plain", "", {}, 2),
-        ("plain", "", {"CONN_MAX_AGE": 600}, 2),
-        ("atomic", UNHEARD, {}, 4),
+        ("plain", "", 2),
+        ("atomic", UNHEARD, 4),
         # Each signal that somebody receives has a savepoint.
-        ("atomic", "", {}, 6),
+        ("atomic", "", 6),
     ],
 )
-def test_django_task_pays_for_no_login_health_check_or_needless_savepoint(host, outbox, name, source, database, expected):
+def test_django_task_pays_for_no_login_health_check_or_needless_savepoint(host, outbox, name, source, expected):
     add_tasks(outbox, name)
 
-    assert round_trips(host, outbox, TASKS + source, DATABASE=json.dumps(database)) == 2 * [expected]
+    assert round_trips(host, outbox, TASKS + source, DATABASE=KEPT) == 2 * [expected]
 
 
 def test_django_tests_a_session_that_has_been_idle(host, outbox):
     add_tasks(outbox, "plain")
 
-    assert round_trips(host, outbox, f"{TASKS}tailcar._libpq.FRESH_SECONDS = 0") == [3, 3]
+    assert round_trips(host, outbox, f"{TASKS}tailcar._libpq.FRESH_SECONDS = 0", DATABASE=KEPT) == [3, 3]
 
 
 @pytest.mark.parametrize("source", ["", LOGGED], ids=["quiet", "logged"])

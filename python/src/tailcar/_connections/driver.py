@@ -156,7 +156,7 @@ class Driver(ABC, Generic[Db]):
         """
         return
 
-    def _start(self, set_up: Callable[[Any], None], *, in_worker: bool) -> None:
+    def _start(self, set_up: Callable[[Any], None]) -> None:
         """Is called once, before this process runs its first job.
 
         `set_up` applies Tailcar's timeouts to a psycopg connection. The driver must call it for each connection that its ORM opens

@@ -1,10 +1,9 @@
 """Manages the database sessions that Django opens by itself, at a job's first query.
 
-A job is treated like a web request: afterwards its sessions are closed as `CONN_MAX_AGE` asks, but see `keeping`. The others
-are reset, so that their settings and locks reach no other job.
+A job is treated like a web request: afterwards its sessions are closed as `CONN_MAX_AGE` asks. The others are reset, so that
+their settings and locks reach no other job.
 """
 
-import os
 import threading
 import time
 from collections.abc import Callable
@@ -20,7 +19,6 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
 from .._libpq import close_and_wait, commits_at_once, is_fresh
-from . import keeping as _keeping
 from .outages import watch_errors
 from .tenant import record_baseline, reset_session
 
@@ -43,12 +41,9 @@ class Sessions:
         self._thread: int | None = None
         self._of_other_threads: WeakSet[BaseDatabaseWrapper] = WeakSet()
         self._recorded: WeakSet[Any] = WeakSet()
-        self._in_worker = False
 
-    def start(self, set_up: Callable[[Any], None], *, in_worker: bool) -> None:
-        self._set_up, self._thread, self._in_worker = set_up, threading.get_ident(), in_worker
-        if in_worker:
-            os.register_at_fork(before=self._close_unused)
+    def start(self, set_up: Callable[[Any], None]) -> None:
+        self._set_up, self._thread = set_up, threading.get_ident()
 
     def is_in_main_thread(self) -> bool:
         return threading.get_ident() == self._thread
@@ -82,8 +77,6 @@ class Sessions:
             # The settings ask for a pool, for which Django demands a CONN_MAX_AGE of 0. Tailcar has turned the pool off, so the
             # age of 0 would close the connection after each job. Keep the connection open instead, as the pool would have.
             connection.close_at = None
-        elif connection.alias == self._using and self._in_worker and connection.connection not in self._recorded:
-            _keeping.keep(connection)
         if connection.alias == self._using and connection.vendor == "postgresql":
             watch_errors(connection)
             vars(connection)["close_if_health_check_failed"] = partial(_check_health, connection)
@@ -93,11 +86,6 @@ class Sessions:
         if is_kept and connection.vendor == "postgresql" and connection.connection not in self._recorded:
             self._recorded.add(connection.connection)
             record_baseline(connection)
-
-    def _close_unused(self) -> None:
-        """A task that forks before its first query expects each process to open a session of its own."""
-        if self.is_in_main_thread() and _keeping.is_kept(database := connections[self._using]) and not database.health_check_done:
-            close(database)
 
     def _close_in_this_thread(self, only_obsolete: bool) -> None:
         for database in connections.all(initialized_only=True):
@@ -112,7 +100,7 @@ class Sessions:
 
 def _was_reset(database: BaseDatabaseWrapper) -> bool:
     # A transaction that was left open would keep its locks until the next job.
-    if was_reset := commits_at_once(database.connection) and not _keeping.has_changed_driver(database) and reset_session(database):
+    if was_reset := commits_at_once(database.connection) and reset_session(database):
         _reset_at[database.connection] = time.monotonic()
     return was_reset
 
@@ -120,10 +108,7 @@ def _was_reset(database: BaseDatabaseWrapper) -> bool:
 def _check_health(database: Any) -> None:
     """Django calls this before each query, and itself tests the session at a job's first."""
     if not database.health_check_done and database.connection:
-        if _keeping.has_other_login(database):
-            database.close()
-        else:
-            database.health_check_done = is_fresh(database.connection, _reset_at.get(database.connection, 0))
+        database.health_check_done = is_fresh(database.connection, _reset_at.get(database.connection, 0))
         type(database).close_if_health_check_failed(database)
 
 

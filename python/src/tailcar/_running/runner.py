@@ -58,11 +58,11 @@ class Runner:
         pipeline: Pipeline[Any],
         parameters: Callable[[], Mapping[str, str]],
         *,
-        in_worker: bool = False,
+        checks_client: bool = False,
         loop: Loop | None = None,
     ) -> None:
         lends = any(handler.has_transaction for handler in pipeline._handlers.values())
-        self.database = Database(pipeline._driver, parameters, lends=lends, checks_client=in_worker)
+        self.database = Database(pipeline._driver, parameters, lends=lends, checks_client=checks_client)
         self._pipeline = pipeline
         self.loop = loop or Loop()
         self.loop.creators.own_packages |= {handler.package() for handler in pipeline._handlers.values()}
@@ -72,7 +72,7 @@ class Runner:
         _attempt.watch_libraries()
         if lends:
             pipeline._driver._check_packages()
-        pipeline._driver._start(self.database.set_up, in_worker=in_worker)
+        pipeline._driver._start(self.database.set_up)
 
     def close(self) -> None:
         with closing(self.database), closing(self.loop):

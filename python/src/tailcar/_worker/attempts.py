@@ -77,7 +77,7 @@ class Attempts(Runner):
     """A connection that was idle for longer than this is closed. Opening a new one takes about a hundredth of this time."""
 
     def __init__(self, pipeline: Pipeline[Any], login: Fetch, lease: timedelta, shutdown: Shutdown) -> None:
-        super().__init__(pipeline, login, in_worker=True)
+        super().__init__(pipeline, login, checks_client=True)
         self.lease, self._shutdown = lease, shutdown
         self._connection: Connection | None = None
         self._transaction_ended_at = 0.0

@@ -22,7 +22,6 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from .._connections.driver import Connection, Driver
 from .._connections.login import Fetch, Login
 from .._django.connection import DjangoConnection
-from .._django.keeping import is_kept
 from .._django.login import direct_copy
 from .._django.mail_limit import MailLimit
 from .._django.orm_thread import check_asgiref, run_with_orm_in_caller
@@ -69,8 +68,8 @@ class Django(Driver[BaseDatabaseWrapper]):
     def _check_packages(self) -> None:
         check_asgiref()
 
-    def _start(self, set_up: Callable[[Any], None], *, in_worker: bool) -> None:
-        self._sessions.start(set_up, in_worker=in_worker)
+    def _start(self, set_up: Callable[[Any], None]) -> None:
+        self._sessions.start(set_up)
         self._mail_limit.install()
 
     def _follow(self, login: Login) -> None:
@@ -112,8 +111,7 @@ class Django(Driver[BaseDatabaseWrapper]):
         if self._pool and not self._sessions.is_in_main_thread():
             return not self._pool.is_connected()
         database = connections[self._using]
-        # A session that only Tailcar has chosen to keep does not serve the async ORM, and may yet be closed.
-        return database.connection is None or is_obsolete(database) or is_kept(database) or not database.is_usable()
+        return database.connection is None or is_obsolete(database) or not database.is_usable()
 
     @contextmanager
     def _around_job(self) -> Iterator[None]:
