@@ -27,6 +27,9 @@ use crate::process::telemetry::Chain;
 /// For how long a job's steps follow each other in one slot. After that the job queues behind those that have waited meanwhile.
 const STEPS_TIME: Duration = Duration::from_secs(2);
 
+/// A prefetched job that has waited longer asks whether it was cancelled or paused meanwhile. Asking for each would undo the gain.
+const CLAIM_TRUSTED: Duration = Duration::from_millis(100);
+
 const NO_PROCESS: &str = "not started: its worker had no process for it";
 
 /// How the work on a claim has ended, as far as its message is concerned.
@@ -70,7 +73,7 @@ impl Runner {
             Some(Taken::Claimed(job, hold)) => {
                 let may_start = match &self.line {
                     _ if !has_process => Err(Unfinished::PutBack(NO_PROCESS)),
-                    Some(line) if line.has_failure_since(began) => {
+                    Some(line) if line.has_failure_since(began) || began.elapsed() > CLAIM_TRUSTED => {
                         claim::check_standing(&*hold, &job.claim).await
                     }
                     _ => Ok(()),

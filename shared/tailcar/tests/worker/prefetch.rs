@@ -136,6 +136,25 @@ async fn pause_stops_the_prefetched_jobs(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
+async fn job_that_is_cancelled_behind_slow_ones_does_not_start(db: PgPool) {
+    add(&db, Call {}, BACKLOG).await;
+    let service = Service::silent();
+    let running = Running::spawn(worker(&db, &service, None));
+    service.until_called(PROCESSES).await;
+
+    execute(&db, "select tailcar_cancel_job(job_id) from jobs where status <> 'SUCCEEDED'").await;
+    // The time that a job waits is the subject here.
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    service.answer();
+
+    // The line is served in order, so this job ends after those that were prefetched.
+    add(&db, Call {}, 1).await;
+    until_true(&db, "select bool_and(status in ('SUCCEEDED', 'CANCELLED')) from jobs").await;
+    running.stop().await;
+    assert_eq!(service.calls(), PROCESSES + 1);
+}
+
+#[testkit::test(OwnSchema)]
 async fn shutdown_starts_no_prefetched_job_and_costs_none_an_attempt(db: PgPool) {
     add(&db, Call {}, BACKLOG).await;
     let service = Service::silent();
