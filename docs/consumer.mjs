@@ -37,7 +37,7 @@ async function deliver(message, millisecondsLeft) {
   if (details.dead_reason) console.error(`job ${job.job_id} is dead: ${details.last_error ?? details.dead_reason}`);
   if (job.action !== "RUN") return job.action;
 
-  const failure = await run({ ...job, ...details, payload: parse(json) });
+  const failure = await run({ ...job, ...details }, json);
   if (!failure) return "DELETE";
   const fail = (wait, reason) =>
     pool.query("select * from tailcar_outbox.tailcar_fail($1, $2, $3, $4, $5, $6)",
@@ -52,9 +52,10 @@ async function deliver(message, millisecondsLeft) {
 }
 
 // Returns a failure, unless the job is done.
-async function run(job) {
+async function run(job, json) {
   let client, failure;
   try {
+    job.payload = parse(json);
     client = await pool.connect();
     await client.query(`begin; set local tailcar.claim = ${client.escapeLiteral(job.token)};
                         declare guard cursor with hold for select current_setting('a handler must not commit');
