@@ -28,9 +28,11 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 50] = [
+const NOT_PASSED: [(&str, &str); 52] = [
     ("poller::long_poll.", "only reads"),
-    ("status::read.", "only reads"),
+    ("filter::unsent_events.", "only reads"),
+    ("filter::waiting_parents.", "only reads"),
+    ("released::groups.", "only reads"),
     ("parents::about_", "only reads, for a preview"),
     ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
     ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),

@@ -189,9 +189,9 @@ class TestCertificates:
             check(demand, {}, "set sslrootcert to its CA certificate file", f"{demand}&sslrootcert={self.files}/root.crt")
 
     def test_ignored_parameter_is_named_without_its_value(self):
-        assert self.verdicts("ssl_mode=hunter2&application_name=shop", PGPASSWORD=self.site.server["password"])[1]
+        assert self.verdicts("pool_mode=hunter2&application_name=shop", PGPASSWORD=self.site.server["password"])[1]
 
-        assert self.said.stderr.count("warning") == 1 and "ignore the ssl_mode parameter" in self.said.stderr
+        assert self.said.stderr.count("warning") == 1 and "ignore the pool_mode parameter" in self.said.stderr
         assert "hunter2" not in self.said.stderr
 
     def test_public_authority_stands_in_for_channel_binding(self):

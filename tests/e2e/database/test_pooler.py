@@ -26,7 +26,7 @@ STATE = """select name || ' = ' || setting from pg_settings where name <> 'appli
            union all select 'role = ' || current_user
            union all select 'lock ' || objid from pg_locks where locktype = 'advisory'
            union all select 'statement ' || name from pg_prepared_statements where name not like 'PGBOUNCER%'"""
-VERSIONS = """select version from tailcar_outbox._sqlx_migrations where description ~ 'index' and version <> 39
+VERSIONS = """select version from tailcar_outbox._sqlx_migrations where description ~ 'index' and version not in (3, 38, 39)
               union all select 0 from pg_proc where proname = 'tailcar_revision' order by 1"""
 """The migrations that build an index, and the revision. An upgraded outbox also lists migrations that only defined functions."""
 BLOCKED = "select pid from pg_stat_activity where wait_event_type = 'Lock'"
