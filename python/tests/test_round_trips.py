@@ -50,8 +50,9 @@ def add_tasks(outbox, name):
 def test_transaction_begins_with_its_guard_and_commits_with_its_completion(host, outbox, name, expected):
     for _ in range(3):
         WORK.enqueue(outbox.db, Work())
+    kept = "from django.db import connection; connection.settings_dict['CONN_MAX_AGE'] = 600" if name == "django" else ""
 
-    assert round_trips(host, outbox, HANDLER.format(name)) == 2 * [expected]
+    assert round_trips(host, outbox, HANDLER.format(name) + kept) == 2 * [expected]
 
 
 @pytest.mark.parametrize(
