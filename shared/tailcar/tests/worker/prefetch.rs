@@ -149,7 +149,7 @@ async fn job_that_is_cancelled_behind_slow_ones_does_not_start(db: PgPool) {
 
     // The line is served in order, so this job ends after those that were prefetched.
     add(&db, Call {}, 1).await;
-    until_true(&db, "select bool_and(status in ('SUCCEEDED', 'CANCELLED')) from jobs").await;
+    until_true(&db, "select bool_and(status in ('SUCCEEDED', 'DEAD')) from jobs").await;
     running.stop().await;
     assert_eq!(service.calls(), PROCESSES + 1);
 }
