@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use sqlx::{AssertSqlSafe, PgConnection, PgPool, Row};
+use sqlx::{AssertSqlSafe, ConnectOptions, PgConnection, PgPool, Row};
 use tokio::time::timeout;
 
 /// An SQL condition that holds if the server process was started for this very connection.
@@ -25,7 +25,7 @@ const ROUNDS: usize = 16;
 const QUEUED_AFTER: Duration = Duration::from_secs(3);
 
 /// Whether `connection`, which must be outside a transaction, keeps its server process until it is closed. Behind a pooler, this
-/// takes a second connection from `db`. In doubt the result is `false`.
+/// opens a second connection with the options of `db`. In doubt the result is `false`.
 pub(super) async fn has_own_process(connection: &mut PgConnection, db: &PgPool) -> sqlx::Result<bool> {
     let is_direct = sqlx::raw_sql(AssertSqlSafe(format!("select {IS_DIRECT}")));
     if is_direct.fetch_one(&mut *connection).await?.try_get(0)? {
@@ -33,7 +33,11 @@ pub(super) async fn has_own_process(connection: &mut PgConnection, db: &PgPool) 
     }
     sqlx::raw_sql(PIN).execute(&mut *connection).await?;
     let own = process_id(connection).await?;
-    let Ok(mut rival) = db.acquire().await.map(sqlx::pool::PoolConnection::detach) else { return Ok(false) };
+    // Not from the pool, whose hooks may run a statement. That would wait in the pooler's queue, which is to be observed below.
+    let options = db.connect_options();
+    let Ok(Ok(mut rival)) = timeout(db.options().get_acquire_timeout(), options.connect()).await else {
+        return Ok(false);
+    };
     let mut is_queued = false;
     for _ in 0..ROUNDS {
         // A pooler that reuses the latest process gives ours to the rival. If the rival has to queue, it stays queued while our
