@@ -37,7 +37,7 @@ async function deliver(message, millisecondsLeft) {
   if (details.dead_reason) console.error(`job ${job.job_id} is dead: ${details.last_error ?? details.dead_reason}`);
   if (job.action !== "RUN") return job.action;
 
-  const failure = await run({ ...job, ...details }, json);
+  const failure = await run({ ...job, ...details, json });
   if (!failure) return "DELETE";
   const fail = (wait, reason) =>
     pool.query("select * from tailcar_outbox.tailcar_fail($1, $2, $3, $4, $5, $6)",
@@ -52,10 +52,9 @@ async function deliver(message, millisecondsLeft) {
 }
 
 // Returns a failure, unless the job is done.
-async function run(job, json) {
+async function run(job) {
   let client, failure;
   try {
-    job.payload = parse(json);
     client = await pool.connect();
     await client.query(`begin; set local tailcar.claim = ${client.escapeLiteral(job.token)};
                         declare guard cursor with hold for select current_setting('a handler must not commit');
@@ -74,7 +73,7 @@ async function run(job, json) {
 }
 
 // Runs the handler with a connection that is revoked as soon as the handler or the transaction ends.
-async function lend(client, job) {
+async function lend(client, { json, ...job }) {
   let isLent = true, hasEnded = false;
   const query = (...all) => (isLent ? client.query(...all) : refuse(job));
   const db = Object.assign(Object.create(client), { query, release() {} });
@@ -85,6 +84,7 @@ async function lend(client, job) {
   // Ahead of pg's own listener, which sends the next statement.
   client.connection.prependListener("readyForQuery", watch);
   try {
+    job.payload = parse(json);
     await Promise.try(handlers[job.job_type], job, db).finally(() => (isLent = false));
     await client.query("set constraints all immediate; reset role; reset search_path; release tailcar_handler");
   } catch (error) {

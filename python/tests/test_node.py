@@ -184,6 +184,16 @@ def test_error_of_drizzle_is_stored_with_its_cause_and_without_its_parameters(fo
     assert "ann@" not in jobs[0].last_error
 
 
+def test_payload_that_is_too_deep_to_parse_fails_its_job_and_is_not_blamed_on_the_connection(folder, outbox):
+    enqueue = "select job_id from tailcar_outbox.tailcar_enqueue_job('welcome', %s, destination => 'mail')"
+    job_id = outbox.value(enqueue, '{"deep": ' + 5000 * "[" + 5000 * "]" + "}")
+
+    assert kept(folder, outbox, {"m": outbox.message(job_id)}) == []
+
+    stored = "select array[status, attempt_count::text, left(last_error, 10)] from tailcar_outbox.jobs"
+    assert outbox.value(stored) == ["RETRY", "1", "RangeError"]
+
+
 def test_handler_gets_its_group_and_every_digit_of_a_large_id(folder, outbox):
     plain = [2**53 - 1, 0.12345678901234566, 'a \\" 1234567890123456789 \\']
     program = "throw new Error(JSON.stringify([job.group, ...job.payload.values]))"

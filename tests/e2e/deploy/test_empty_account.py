@@ -117,7 +117,7 @@ class TestEmptyAccount:
                     assert page.headers["content-security-policy"]
                 with pytest.raises(HTTPError, match="404"):
                     browser.open(f"{origin}/nothing")
-                form = urlencode({"action": "pause", "destination": destination, "seconds": 60, "why": KEY})
+                form = urlencode({"action": "pause", "destination": destination, "length": 1, "why": KEY})
                 browser.open(Request(f"{origin}/pipeline/actions", form.encode(), {"origin": origin}))
             finally:
                 console.terminate()
