@@ -40,6 +40,13 @@ def run(now, stack):
     return broken > 0
 
 
+def _message(inspected):
+    """The body that the relay sends for this job."""
+    job, event = inspected["job"], inspected["events"][-1]
+    names = {"event_id": event["event_id"], "event_type": job["job_type"], "job_id": job["job_id"]}
+    return json.dumps({"version": 1, **names, "redrive_generation": event["redrive_generation"]})
+
+
 class Smoke:
 
     def __init__(self, now, stack):
@@ -114,7 +121,7 @@ class Smoke:
     def look(self):
         """The jobs as they are now, each with its message."""
         found = self.ask("inspect", job_ids=self.job_ids)["jobs"]
-        return [{**each["job"], "event": each["events"][-1]["status"], "body": each["events"][-1]["body"]} for each in found]
+        return [{**each["job"], "event": each["events"][-1]["status"], "body": _message(each)} for each in found]
 
     def is_empty(self, destination):
         depths = self.sqs.get_queue_attributes(QueueUrl=self.queues[destination], AttributeNames=DEPTHS)["Attributes"]
