@@ -101,6 +101,7 @@ class TestHosted(Steps):
     def test_stack_needs_neither_secret_nor_vpc_for_auroras_express_configuration(self):
         project = self.project
         project.rows("create role rds_iam; grant rds_iam to master with admin option")
+        project.rows("create database new owner master")
         with gateway.before(project.server, is_token_for) as express:
             template, section = project.folder / "template.yaml", "        # >>> environment of all functions\n"
             template.write_text(template.read_text().replace(section, f"{section}        DATABASE_TLS_ROOT: {express.root}\n"))
