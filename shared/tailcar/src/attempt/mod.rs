@@ -1,5 +1,5 @@
 //! One attempt at a claimed job. The same code runs in Lambda and in a worker, and reaches what differs between them through the
-//! trait [`Host`].
+//! trait `Host`.
 //!
 //! The handler's `prepare` does the slow external work, outside any transaction. Its `apply` then writes the job's rows, in the
 //! transaction that also completes the job. If any step fails, the job is *given back*: its claim ends, and the job waits for
