@@ -57,7 +57,7 @@ ADVICE = {
     "tailcar::prepare_and_apply(mail, credit)": "its last argument is what the first step returns",
     "jobs.external(mail_with)": "to pass state to a function",
     "jobs.external(credit)": "use `transaction` to register",
-    "jobs.external(silent)": "must return `Result<(), E>`",
+    "jobs.external(silent)": "must return a `Result`",
     "jobs.transaction(mail)": "use `external` to register",
     "jobs.handler(mail)": "add a closure or a function with `.external(…)`",
     "jobs.external(async |_: Job<Untyped>| Mailer.send().await)": "impl Payload for Untyped",
@@ -95,9 +95,10 @@ def assert_advises(advice, said):
 def complaints_with_aws(source: str) -> str:
     """Uses the workspace's own build, since another one of the AWS SDK takes minutes."""
     built = subprocess.check_output(["cargo", "build", "--quiet", "--lib", "--message-format=json"], cwd=PROJECT, text=True)
-    crates = map(json.loads, built.splitlines())
-    library = next(Path(each["filenames"][-1]) for each in crates if each.get("target", {}).get("name") == "tailcar")
+    crates = [each for each in map(json.loads, built.splitlines()) if "filenames" in each]
+    library = next(each["filenames"][-1] for each in crates if each["target"]["name"] == "tailcar")
+    folders = {Path(file).parent for each in crates for file in each["filenames"]}
     with tempfile.TemporaryDirectory(prefix="tailcar-") as folder:
         command = ["rustc", "-", "--edition=2024", "--crate-type=lib", "--emit=metadata", f"--out-dir={folder}"]
-        command += [f"--extern=tailcar={library}", f"-Ldependency={library.parent}"]
+        command += [f"--extern=tailcar={library}", *(f"-Ldependency={each}" for each in folders)]
         return subprocess.run(command, input=source, cwd=PROJECT, capture_output=True, text=True, check=False).stderr

@@ -109,7 +109,8 @@ def test_backlog_of_three_hours_is_sent_once_and_again_soon_after_a_purge(day):
         span = f"interval '{minutes} minutes'"
         times = ("enqueued_at", "next_attempt_at", "sent_at", "last_requeued_at")
         day.rows(f"update outbox set {', '.join(f'{name} = {name} - {span}' for name in times)}")
-        day.rows(f"update job_success set enqueued_at = enqueued_at - {span}, finished_at = finished_at - {span}")
+        times = ("enqueued_at", "sent_at", "finished_at")
+        day.rows(f"update job_success set {', '.join(f'{name} = {name} - {span}' for name in times)}")
         day.invoke(rust("reconciler", **settings))
         day.invoke(rust("relay"))
 

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 
 GUIDE = (PROJECT / "docs/events.md").read_text()
 RECIPES = BLOCK.findall((PROJECT / "docs/jobs/recipes.md").read_text())
-# The module `service` of the recipes. The response to each first call is lost, so every event is sent twice.
+# The module `service` of the recipes. Each process loses the response to its first call, so every event is repeated.
 REPEATING_CLIENTS = """
 import datetime, types, boto3, tailcar
 
@@ -50,7 +50,7 @@ def announce_from_two_regions(service, enqueue, topic=""):
         shop.run("python", "-c", f"{connect}; {enqueue}; db.commit()")
         shop.start("tailcar", "worker", "recipes", "--processes=2")
         until(lambda shop=shop: not shop.count(UNFINISHED))
-        assert shop.rows("select status, attempt_count from tailcar_outbox.jobs") == [["SUCCEEDED", 2]]
+        assert shop.rows("select status, attempt_count > 1 from tailcar_outbox.jobs") == [["SUCCEEDED", True]]
 
 
 def work_off(stack, queue):

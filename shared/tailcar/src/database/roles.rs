@@ -59,7 +59,8 @@ pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Er
         "#,
         components as &[&str],
     );
-    Ok(roles.fetch_all(&mut *pool::acquire(db).await?).fault_point("roles::lacking").await?)
+    let mut connection = pool::acquire(db).await?;
+    Ok(roles.fetch_all(&mut *connection).fault_point("roles::lacking").await?)
 }
 
 /// Whether the roles have been created. They are missing if the outbox's owner may not create roles, or if the database was copied
@@ -68,7 +69,8 @@ pub(crate) async fn exist(db: &PgPool) -> Result<bool, Error> {
     let exist = sqlx::query_scalar!(
         "-- roles::exist\nselect to_regrole(tailcar_outbox.tailcar_role('consumer')) is not null as \"exist!\""
     );
-    Ok(exist.fetch_one(&mut *pool::acquire(db).await?).fault_point("roles::exist").await?)
+    let mut connection = pool::acquire(db).await?;
+    Ok(exist.fetch_one(&mut *connection).fault_point("roles::exist").await?)
 }
 
 /// Creates a database user for each of Tailcar's components, such as the relay, that has none yet.
