@@ -1693,7 +1693,7 @@ Resources:
       Environment:
         Variables:
           FUNCTION_TIMEOUT_SECONDS: !FindInMap [Times, !Ref Profile, CollectorTimeout]
-          DATABASE_IAM_USER: !If [ByIam, tailcar_collector_login, !Ref AWS::NoValue]
+          DATABASE_IAM_USER: !If [ByIam, !Sub "${Schema.RolePrefix}collector_login", !Ref AWS::NoValue]
           ARTIFACT_BUCKET: !Ref ArtifactBucket
       Events:
         Schedule:
@@ -1727,7 +1727,7 @@ Resources:
                 - Effect: Allow
                   Action: rds-db:connect
                   Resource: !Sub
-                    - arn:${AWS::Partition}:rds-db:${AWS::Region}:${AWS::AccountId}:dbuser:${Id}/tailcar_collector_login
+                    - arn:${AWS::Partition}:rds-db:${AWS::Region}:${AWS::AccountId}:dbuser:${Id}/${Schema.RolePrefix}collector_login
                     - { Id: *outbox-resource-id }
                 - !Ref AWS::NoValue
               - { Effect: Allow, Action: s3:PutObject, Resource: !Sub "${ArtifactBucket.Arn}/artifacts/*" }
@@ -1761,7 +1761,7 @@ Resources:
       LoggingConfig: { LogGroup: !Ref InboxLog }
       Environment:
         Variables:
-          DATABASE_IAM_USER: !If [ByIam, tailcar_inbox_login, !Ref AWS::NoValue]
+          DATABASE_IAM_USER: !If [ByIam, !Sub "${Schema.RolePrefix}inbox_login", !Ref AWS::NoValue]
           ARTIFACT_BUCKET: !Ref ArtifactBucket
 
   InboxFunctionUrl:
@@ -1786,7 +1786,7 @@ Resources:
                 - Effect: Allow
                   Action: rds-db:connect
                   Resource: !Sub
-                    - arn:${AWS::Partition}:rds-db:${AWS::Region}:${AWS::AccountId}:dbuser:${Id}/tailcar_inbox_login
+                    - arn:${AWS::Partition}:rds-db:${AWS::Region}:${AWS::AccountId}:dbuser:${Id}/${Schema.RolePrefix}inbox_login
                     - { Id: *outbox-resource-id }
                 - !Ref AWS::NoValue
               - { Effect: Allow, Action: s3:PutObject, Resource: !Sub "${ArtifactBucket.Arn}/artifacts/*" }
