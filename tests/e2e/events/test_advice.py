@@ -18,17 +18,18 @@ pytestmark = pytest.mark.slow
 
 GUIDE = (PROJECT / "docs/events.md").read_text()
 RECIPES = BLOCK.findall((PROJECT / "docs/jobs/recipes.md").read_text())
-# The module `service` of the recipes. Each process loses the response to its first call, so every event is repeated.
+# The module `service` of the recipes. The response to each first call is lost, so every event is sent twice.
 REPEATING_CLIENTS = """
-import datetime, types, boto3, tailcar
+import datetime, pathlib, types, boto3, tailcar
 
-sent = []
+# A file, since the retry may run in another process.
+lost = pathlib.Path(__file__).with_name("lost")
 
 def losing_first_response(call):
     def send(**request):
         response = call(**request)
-        sent.append(request)
-        if sent.count(request) == 1:
+        if not lost.exists():
+            lost.touch()
             raise tailcar.Retry(after=datetime.timedelta(0))
         return response
     return send
@@ -50,7 +51,7 @@ def announce_from_two_regions(service, enqueue, topic=""):
         shop.run("python", "-c", f"{connect}; {enqueue}; db.commit()")
         shop.start("tailcar", "worker", "recipes", "--processes=2")
         until(lambda shop=shop: not shop.count(UNFINISHED))
-        assert shop.rows("select status, attempt_count > 1 from tailcar_outbox.jobs") == [["SUCCEEDED", True]]
+        assert shop.rows("select status, attempt_count from tailcar_outbox.jobs") == [["SUCCEEDED", 2]]
 
 
 def work_off(stack, queue):
