@@ -7,6 +7,7 @@ import json
 import time
 import uuid
 from datetime import datetime, timezone
+from typing import Any
 
 from . import aws, deploy
 from .say import Failed, step
@@ -40,7 +41,7 @@ def run(now, stack):
     return broken > 0
 
 
-def _message(inspected):
+def _message(inspected: dict[str, Any]) -> str:
     """The body that the relay sends for this job."""
     job, event = inspected["job"], inspected["events"][-1]
     names = {"event_id": event["event_id"], "event_type": job["job_type"], "job_id": job["job_id"]}
