@@ -296,7 +296,7 @@ class Profile(pydantic.BaseModel):
         Order(
             uuid4(), TOMORROW, [Line(Decimal("1.10"), weight) for weight in (0.1 + 0.2, 1e22, 5e-324, 1.0)], 2**63 + 1, "\\u0000 😀"
         ),
-        Profile(userId=17, extra={"a": [None, True, 1e23, 1.5e300]}),
+        Profile(userId=17, extra={"a": [None, True, 1e23, 1.5e300, -1e16], "1e+16": 'say "2e-07\\" 3e+20'}),
     ],
 )
 def test_handler_gets_the_values_that_were_enqueued(outbox, payload):

@@ -5,7 +5,7 @@ A payload is stored as `jsonb`. If the handler would not get the same values bac
 
 import dataclasses
 import json
-import math
+import re
 from collections.abc import Iterator
 from datetime import datetime, timezone
 from decimal import Decimal
@@ -19,7 +19,11 @@ from .._errors import PayloadError
 P = TypeVar("P")
 
 BYTES_MAX = 1024 * 1024
-COMPACT = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
+COMPACT = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+# Strings are matched too, so that nothing in them is taken for a number.
+STRING_OR_EXPONENT = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.])(\d(?:\.\d+)?e[+-]\d+)')
+# Most values of a large payload have these types, so the walks over it test for them first.
+SCALARS = frozenset({str, int, float, bool, type(None)})
 
 
 class Encoded(NamedTuple):
@@ -54,7 +58,7 @@ class Codec(Generic[P]):
                 warnings="error",
             )
             plain = dump(mode="json")
-            # `stable_json` writes the text that is stored, but takes ten times as long as the standard encoder, and its text is
+            # `stable_json` writes the text that is stored, but takes several times as long as the standard encoder, and its text is
             # never shorter. So if the standard encoder's text is too long already, skip it; the payload is refused below.
             text = COMPACT.encode(plain)
             if len(text) <= BYTES_MAX:
@@ -104,36 +108,52 @@ def _models(value: object, path: str = "") -> Iterator[tuple[str, BaseModel]]:
     if _has_fields(value):
         value = _fields(value)
     for name, each in value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ():
-        yield from _models(each, f"{path}/{name}")
+        if type(each) not in SCALARS:
+            yield from _models(each, f"{path}/{name}")
 
 
 def _has_fields(value: object) -> bool:
-    return isinstance(value, BaseModel) or (dataclasses.is_dataclass(value) and not isinstance(value, type))
+    return isinstance(value, BaseModel) or dataclasses.is_dataclass(type(value))
 
 
 def stable_json(value: Any, original: Any) -> str:
     """Returns `value` as JSON that is the same in every process, and whose values survive `jsonb` unchanged.
 
-    `original` is the same value before pydantic converted it to JSON's types. It tells which lists were sets, and so must be
-    sorted.
+    `original` is the same value before pydantic converted it to JSON's types. It tells which lists were sets, and those are sorted
+    in place.
     """
-    if isinstance(value, dict):
-        originals = original.values() if isinstance(original, dict) and len(original) == len(value) else value.values()
-        fields = (
-            f"{stable_json(name, None)}:{stable_json(*pair)}" for name, *pair in zip(value, value.values(), originals, strict=True)
-        )
-        return "{" + ",".join(fields) + "}"
-    if isinstance(value, list):
-        in_order = original if isinstance(original, list | tuple) and len(original) == len(value) else value
-        items = list(map(stable_json, value, in_order))
-        return "[" + ",".join(sorted(items) if isinstance(original, set | frozenset) else items) + "]"
-    if isinstance(value, float) and math.isfinite(value):
-        # Write every float with a decimal point. `jsonb` would turn 1e16 into plain digits, which come back as an integer.
-        digits = format(Decimal(repr(value)), "f")
-        return digits if "." in digits else f"{digits}.0"
-    if isinstance(value, str) and "\0" in value:
+    _sort_sets(value, original)
+    return _storable(value)
+
+
+def _sort_sets(value: Any, original: Any) -> None:
+    if isinstance(value, dict) and isinstance(original, dict):
+        items, originals = value.values(), original.values()
+    elif isinstance(value, list) and isinstance(original, list | tuple):
+        items, originals = value, original
+    else:
+        if isinstance(value, list) and isinstance(original, set | frozenset):
+            value.sort(key=_storable)
+        return
+    if len(items) == len(originals):
+        for item, was in zip(items, originals, strict=True):
+            if type(item) not in SCALARS:
+                _sort_sets(item, was)
+
+
+def _storable(value: object) -> str:
+    text = COMPACT.encode(value)
+    if "\\u0000" in text.replace("\\\\", ""):
         raise ValueError("PostgreSQL cannot store a string with a NUL character")
-    return json.dumps(value, ensure_ascii=False, allow_nan=False)
+    return STRING_OR_EXPONENT.sub(_without_exponent, text)
+
+
+def _without_exponent(match: re.Match[str]) -> str:
+    """Writes a float with a decimal point. `jsonb` would turn 1e16 into plain digits, which come back as an integer."""
+    if not match[1]:
+        return match[0]
+    digits = format(Decimal(match[1]), "f")
+    return digits if "." in digits else f"{digits}.0"
 
 
 def _fields(value: Any) -> dict[str, object]:
@@ -144,6 +164,8 @@ def _fields(value: Any) -> dict[str, object]:
 
 def comparable(value: object) -> object:
     """Converts `value` into a form that `==` compares field by field, since a dataclass need not define `==` itself."""
+    if type(value) in SCALARS:
+        return value
     if _has_fields(value):
         return type(value), comparable(_fields(value))
     if isinstance(value, dict):
