@@ -3,8 +3,12 @@
 //! Quick transactions follow each other on one connection, which costs the fewest round trips. A slow one is *overtaken*: the next
 //! starts without waiting for it, as long as the pool has a connection to spare. Once two have got in each other's way, the rest
 //! of the round takes turns again.
+//!
+//! At first one connection is kept for Tailcar's own statements, since the transactions may hang. It is lent to them too once a slow
+//! one has ended sooner than such a statement would give up waiting for a connection.
 
 use std::future::pending;
+use std::mem;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -12,7 +16,7 @@ use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard, Semaphore, Semaphor
 use tokio::time::{sleep, timeout};
 
 use crate::attempt::deadline::Deadline;
-use crate::database::pool::Pools;
+use crate::database::pool::{ACQUIRE_TIMEOUT, Pools};
 
 /// A transaction that takes longer than this is slow.
 const QUICK: Duration = Duration::from_millis(100);
@@ -30,6 +34,8 @@ struct State {
     /// Whether transactions have proved slow, so that the next is overtaken at once.
     are_slow: bool,
     has_collided: bool,
+    /// Whether one more transaction could run, but for the connection that is kept for Tailcar's own statements.
+    has_reserve: bool,
     running: u32,
     /// For how long several transactions had run at once by the time `changed_at`.
     crowded: Duration,
@@ -37,13 +43,14 @@ struct State {
 }
 
 impl Overlap {
-    /// At most `jobs` transactions overlap, and one connection stays free for Tailcar's own statements. The service's pool is not
-    /// Tailcar's to fill.
+    /// At most `jobs` transactions overlap. The service's pool is not Tailcar's to fill.
     pub(super) fn new(pools: &Pools, jobs: u32, deadline: Deadline) -> Self {
-        let spare = pools.main.options().get_max_connections().saturating_sub(1).min(jobs).saturating_sub(1);
+        let connections = pools.main.options().get_max_connections();
+        let spare = connections.saturating_sub(1).min(jobs).saturating_sub(1);
         let state = State {
             are_slow: false,
             has_collided: false,
+            has_reserve: connections <= jobs,
             running: 0,
             crowded: Duration::ZERO,
             changed_at: Instant::now(),
@@ -105,6 +112,12 @@ impl Overlap {
         let mut state = self.state();
         let (crowded, took) = (state.count(-1).saturating_sub(before), began.elapsed());
         state.are_slow &= took >= QUICK;
+        if let Some(spare) = &self.spare
+            && (QUICK..ACQUIRE_TIMEOUT).contains(&took)
+            && mem::take(&mut state.has_reserve)
+        {
+            spare.add_permits(1);
+        }
         (outcome, crowded.div_duration_f64(took))
     }
 
@@ -126,7 +139,7 @@ impl Overlap {
 impl State {
     /// Changes the number of running transactions, and returns `crowded` as of now.
     fn count(&mut self, change: i32) -> Duration {
-        let before = std::mem::replace(&mut self.changed_at, Instant::now());
+        let before = mem::replace(&mut self.changed_at, Instant::now());
         if self.running > 1 {
             self.crowded += self.changed_at - before;
         }

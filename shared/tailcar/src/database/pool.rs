@@ -24,7 +24,7 @@ use crate::database::retries::Retries;
 use crate::job::error::is_turned_away;
 
 /// How long a statement waits for a connection, including the time to open one.
-const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(5);
 const IDLE_ACQUIRE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a connection may stay idle in the pool. This is below the 350 s after which network devices, such as an AWS NAT
 /// gateway, drop an idle connection without notice.

@@ -33,30 +33,50 @@ fn credit(account: i32) -> String {
     format!("update account set total = total + 1 where id = {account}")
 }
 
-#[testkit::test(OwnSchema)]
-async fn slow_transactions_use_all_connections_but_one(db: PgPool) {
+const HANG: &str = "select pg_advisory_xact_lock_shared(1)";
+
+/// Runs `statements`, and counts those that [`HANG`] once at least `least` do. The count is read through `observer`.
+async fn hanging_at_once(
+    db: &PgPool,
+    pool: &PgPool,
+    observer: &PgPool,
+    statements: &[&str],
+    least: i64,
+) -> i64 {
     let waiting = "select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'advisory'";
+    let mut gate = db.begin().await.unwrap();
+    sqlx::query("select pg_advisory_xact_lock(1)").execute(&mut *gate).await.unwrap();
+    let jobs = enqueue(db, statements).await;
+    let watch = async {
+        while whole(db, waiting).await < least {
+            sleep(Duration::from_millis(10)).await;
+        }
+        // A further transaction would start in this time.
+        sleep(Duration::from_millis(700)).await;
+        let seen = whole(observer, waiting).await;
+        gate.commit().await.unwrap();
+        seen
+    };
+
+    let ((), seen) = futures::join!(consume(pool, OWN, &jobs, MINUTE), watch);
+
+    assert_eq!(outcomes(db, &jobs).await, vec![DONE; jobs.len()]);
+    seen
+}
+
+#[testkit::test(OwnSchema)]
+async fn transactions_that_hang_leave_one_connection_free(db: PgPool) {
     for (connections, at_once) in [(2, 1), (4, 3), (7, 6)] {
-        let (pool, mut gate) = (pool_of(&db, connections), db.begin().await.unwrap());
-        sqlx::query("select pg_advisory_xact_lock(1)").execute(&mut *gate).await.unwrap();
-        let jobs = enqueue(&db, &["select pg_advisory_xact_lock_shared(1)"; 8]).await;
-        let watch = async {
-            while whole(&db, waiting).await < at_once {
-                sleep(Duration::from_millis(10)).await;
-            }
-            // A further transaction would start in this time.
-            sleep(Duration::from_millis(400)).await;
-            let seen = whole(&pool, waiting).await;
-            gate.commit().await.unwrap();
-            seen
-        };
-
-        let ((), seen) = futures::join!(consume(&pool, OWN, &jobs, MINUTE), watch);
-
-        assert_eq!(seen, at_once);
-        assert_eq!(outcomes(&db, &jobs).await, [DONE; 8]);
+        let pool = pool_of(&db, connections);
+        assert_eq!(hanging_at_once(&db, &pool, &pool, &[HANG; 8], at_once).await, at_once);
         pool.close().await;
     }
+}
+
+#[testkit::test(OwnSchema)]
+async fn slow_transactions_use_all_connections_once_one_has_ended(db: PgPool) {
+    let statements = ["select pg_sleep(0.2)", HANG, HANG, HANG, HANG, HANG];
+    assert_eq!(hanging_at_once(&db, &pool_of(&db, 4), &db, &statements, 3).await, 4);
 }
 
 #[testkit::test(OwnSchema)]
