@@ -55,6 +55,25 @@ async fn cancel_takes_only_the_jobs_of_its_preview_and_names_those_that_finished
 }
 
 #[testkit::test(OwnSchema)]
+async fn cancel_scans_no_table_with_the_plan_that_it_made_while_that_was_small(db: PgPool) {
+    let set_up = format!(
+        "select tailcar_enqueue_job('{DESTINATION}') from generate_series(1, 610);
+         analyze;
+         alter table operator_action add scanned bigint default pg_stat_get_xact_tuples_returned('job_death'::regclass)"
+    );
+    sqlx::raw_sql(sqlx::AssertSqlSafe(set_up)).execute(&db).await.unwrap();
+    let options = (*db.connect_options()).clone().options([("plan_cache_mode", "force_generic_plan")]);
+    let session = tailcar::database::pool::lazy(options, 1);
+
+    for limit in [1, 300, 300] {
+        ask(&session, json!({ "action": "cancel", "filter": { "state": "queued" }, "limit": limit })).await;
+    }
+
+    assert_eq!(whole(&db, "select count(*) from job_death").await, 601);
+    assert!(whole(&db, "select max(scanned) from operator_action").await < 1_000);
+}
+
+#[testkit::test(OwnSchema)]
 async fn pause_holds_a_fifo_queue_too_and_each_request_is_recorded(db: PgPool) {
     let destination = "audit.fifo";
     let change = async |action| {

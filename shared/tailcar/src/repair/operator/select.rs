@@ -66,6 +66,10 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
             (ids, None)
         }
     };
+    // For the rest of the transaction, jobs are looked up by id. A session keeps its plans, and one that was made for a small table
+    // would scan it for each job.
+    let by_id = sqlx::raw_sql("-- select::by_id\nset local enable_seqscan = off; set local jit = off");
+    by_id.execute(&mut *tx).fault_point("select::by_id").await?;
     let over_limit = match (action, &order.selection) {
         (Action::Redrive, Selection::Ids(_)) => add_predecessors(tx, &mut job_ids, JOBS_MAX).await?,
         (Action::Redrive, Selection::Filter { limit, .. }) => {
