@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 52cf23e31b79d9e4
+      SchemaHash: 5a673f1f54b44a12
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

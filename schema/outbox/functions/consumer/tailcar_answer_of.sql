@@ -1,4 +1,4 @@
--- Builds the row that a claim returns for a job. The planner inlines it, so it costs nothing.
+-- Builds the row that a claim returns for a job. The planner inlines it.
 CREATE OR REPLACE FUNCTION tailcar_answer_of(answer text, state outbox, request job)
  RETURNS tailcar_answer
  LANGUAGE sql

@@ -30,14 +30,17 @@ begin
            and case when has_window and tailcar_has_newer_window(job_id) then false
                     when (select true from tailcar_limits_from_type(job_type, attempt_count, max_attempts, max_age,
                                                                     awaits_max_attempts, awaits_max_age)) then false
-                    when turn_group is null then not (select tailcar_limits_groups(queue))
+                    when turn_group is null then not exists (select from tailcar_limit where destination = queue collate "C" and is_limited)
                     when (select tailcar_may_bar(queue)) then not tailcar_park_if_barred(job_id, destination, turn_group)
                     else true
                end
         returning *
     )
-    select (tailcar_answer_of('won', row(won.*)::outbox, row(request.*)::job)).*
+    select (answer).*
       from won
-     cross join lateral (select * from job where job_id = won.job_id offset 0) as request;
+     cross join lateral (select tailcar_answer_of('won', row(won.*)::outbox, job) as answer
+                           from job
+                          where job_id = won.job_id
+                         offset 0) as built;
 end
 $function$;

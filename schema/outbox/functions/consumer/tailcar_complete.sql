@@ -22,9 +22,9 @@ begin
         delete from outbox
          using unnest(job_ids, holders, runs_ms) as held (id, holder, run_ms)
          where job_id = any(array[held.id]) and claimed_by = held.holder
-        returning (tailcar_success_of(outbox, held.run_ms)).*
+        returning tailcar_success_of(outbox, held.run_ms) as success, claimed_by, parent_id, part_size
     ), recorded as (
-        insert into job_success table ended
+        insert into job_success select (success).* from ended
     )
     select coalesce(array_agg(claimed_by), '{}'),
            array_agg(parent_id) filter (where parent_id is not null), array_agg(part_size) filter (where parent_id is not null)

@@ -16,9 +16,9 @@ declare
 begin
     with ended as (
         delete from outbox where job_id = id collate "C" and claimed_by = holder
-        returning (tailcar_success_of(outbox, run_ms, $4)).*
+        returning tailcar_success_of(outbox, run_ms, $4) as success
     )
-    insert into job_success table ended returning parent_id, part_size into parent, size;
+    insert into job_success select (success).* from ended returning parent_id, part_size into parent, size;
     if not found then
         raise exception 'the claim is lost: the job was cancelled, or taken over after its lease' using errcode = 'TC001';
     elsif parent is not null then

@@ -20,9 +20,9 @@ begin
          -- has changed since this statement began has a new address, and is skipped.
          where ctid = any(array(select (select ctid from outbox where job_id = id and claimed_by = holder for update skip locked)
                                   from unnest(job_ids, holders) as held (id, holder)))
-        returning (tailcar_success_of(outbox, null)).*
+        returning tailcar_success_of(outbox, null) as success, claimed_by, parent_id, part_size
     ), recorded as (
-        insert into job_success table ended
+        insert into job_success select (success).* from ended
     )
     select count(*), array_agg(parent_id) filter (where parent_id is not null), array_agg(part_size) filter (where parent_id is not null)
       into completed, parents, sizes

@@ -1,5 +1,5 @@
 -- Builds the row of job_success for a job's row in the outbox. run_ms is how many milliseconds the job ran. If it is null, the time
--- since the claim is used. The planner inlines this function, so it costs nothing.
+-- since the claim is used. The planner inlines this function.
 CREATE OR REPLACE FUNCTION tailcar_success_of(state outbox, run_ms bigint, result jsonb DEFAULT NULL::jsonb)
  RETURNS job_success
  LANGUAGE sql

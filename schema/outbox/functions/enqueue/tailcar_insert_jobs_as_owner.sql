@@ -74,7 +74,7 @@ begin
            with ordinality as asked (id, type, queue, attempts, age, run_at, ordering_key, trace_header, group_name, extra, is_new, place)
       left join tailcar_job_type as known on known.job_type = type collate "C"
       left join tailcar_limit as rule on rule.destination = queue collate "C"
-     cross join lateral (select tailcar_turn_group(group_name, rule)) as line (name)
+     cross join lateral (select tailcar_turn_group(group_name, type, rule)) as line (name)
      where is_new is not false
      order by place; -- a group's jobs run in this order
 

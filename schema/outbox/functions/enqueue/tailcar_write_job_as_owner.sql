@@ -57,7 +57,7 @@ begin
       from written
       left join tailcar_job_type as known on known.job_type = job_type collate "C"
       left join tailcar_limit as rule on rule.destination = queue
-     cross join lateral (select tailcar_turn_group(group_name, rule)) as line (name);
+     cross join lateral (select tailcar_turn_group(group_name, job_type, rule)) as line (name);
     if found then
         return 'CREATED';
     end if;

@@ -11,6 +11,7 @@ CREATE OR REPLACE FUNCTION tailcar_admit(
     OUT wait interval,
     OUT may_send boolean,
     OUT has_rate boolean,
+    OUT has_group_rate boolean,
     OUT is_used boolean,
     OUT has_parents boolean
 )
@@ -49,6 +50,7 @@ begin
     admitted := 0;
     may_send := (rule.is_limited and rule.applied_until < 'infinity') is not true;
     has_rate := rule.rate is not null;
+    has_group_rate := rule.group_rate is not null;
     is_used := true;
     has_parents := (select true from job_waiting where destination = queue order by waiting_since desc limit 1) is true;
     if not is_alone then
@@ -80,10 +82,9 @@ begin
     -- stays behind once the job has run. So while a bookmark is needed, the searches below look only one second ahead.
     until := case when mark.bookmark_id is null then 'infinity' else moment + interval '1 second' end;
 
-    if coalesce(rule.rate, rule.group_rate) is not null then
-        -- A job without a group is not parked when it is enqueued, so it can be due although the rate has not admitted it. Such jobs
-        -- are older than those that are admitted below, and would be in their way. So would an admitted job that cannot start,
-        -- because it is locked.
+    if has_rate or has_group_rate then
+        -- A job without a turn can be due although the rate has not admitted it (see tailcar_hold_back). Such jobs are older than
+        -- those that are admitted below, and would be in their way. So would an admitted job that cannot start, because it is locked.
         select array_agg(job_id) filter (where turn_group is null and has_rate),
                array_agg(job_id) filter (where turn_group is not null and may_be_locked)
           into uncounted, touched

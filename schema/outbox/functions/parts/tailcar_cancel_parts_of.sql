@@ -30,9 +30,9 @@ begin
     with ended as (
         delete from outbox
          where ctid = any(places) and claimed_by is null and job_type <> 'tailcar-event'
-        returning (tailcar_death_of(outbox, 'CANCELLED', null, false, with_parent, moment)).*
+        returning job_id, tailcar_death_of(outbox, 'CANCELLED', null, false, with_parent, moment) as death
     ), recorded as (
-        insert into job_death table ended
+        insert into job_death select (death).* from ended
     )
     select array(select job_id from ended) into moved;
 

@@ -20,7 +20,7 @@ begin
       from waited
      cross join lateral (select * from job where job_id = waited.job_id offset 0) as request
       left join tailcar_limit as rule on rule.destination = waited.destination
-     cross join lateral (select tailcar_turn_group(group_name, rule)) as line (name)
+     cross join lateral (select tailcar_turn_group(group_name, waited.job_type, rule)) as line (name)
      order by waiting_since;
     get diagnostics moved = row_count;
     return moved;

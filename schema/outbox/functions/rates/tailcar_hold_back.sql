@@ -1,6 +1,5 @@
--- Subjects jobs without a group to the rate of their destination. It parks those of the given jobs that have never been admitted,
--- and returns their ids. The caller must not send their messages. Since this happens just before sending, enqueuing such a job need
--- not read the rate.
+-- Subjects jobs without a turn to the rate of their destination. Those are failure jobs, and jobs that were enqueued before their
+-- writer could see the rate. It parks them and returns their ids. The caller must not send their messages.
 CREATE OR REPLACE FUNCTION tailcar_hold_back(job_ids text[])
  RETURNS text[]
  LANGUAGE plpgsql

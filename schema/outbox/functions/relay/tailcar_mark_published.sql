@@ -43,9 +43,9 @@ begin
     -- A dead event has a job, through which it was redriven.
     if stand_ins is not null then
         with ended as (
-            delete from outbox where job_id = any(stand_ins) returning (tailcar_success_of(outbox, null)).*
+            delete from outbox where job_id = any(stand_ins) returning tailcar_success_of(outbox, null) as success
         )
-        insert into job_success table ended;
+        insert into job_success select (success).* from ended;
     end if;
     if marked + events = cardinality(ids) then
         return marked + events;

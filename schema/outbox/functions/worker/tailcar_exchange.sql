@@ -79,16 +79,19 @@ begin
 
     if claimed < cardinality(places) then
         return query
-        update outbox
-           set hidden_until = now() + lease,
-               is_taken     = true,
-               send_round   = send_round + 1,
-               send_error   = null,
-               -- A lock may have kept the job's worker from renewing the lease, so the wait before a takeover starts again.
-               lease_until  = case when ctid = any(unlocked) then now() else lease_until end
-         -- A row that was claimed above has a new address.
-         where ctid = any(places)
-        returning (tailcar_answer_of('taken', outbox, null)).*;
+        with taken as (
+            update outbox
+               set hidden_until = now() + lease,
+                   is_taken     = true,
+                   send_round   = send_round + 1,
+                   send_error   = null,
+                   -- A lock may have kept the job's worker from renewing the lease, so the wait before a takeover starts again.
+                   lease_until  = case when ctid = any(unlocked) then now() else lease_until end
+             -- A row that was claimed above has a new address.
+             where ctid = any(places)
+            returning tailcar_answer_of('taken', outbox, null) as answer
+        )
+        select (answer).* from taken;
     end if;
 end
 $function$;

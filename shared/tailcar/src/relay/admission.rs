@@ -32,6 +32,8 @@ pub struct Admission {
     pub may_send: bool,
     /// Whether the destination has a rate limit. If so, events must pass [`hold_back`] before they are sent.
     pub has_rate: bool,
+    /// Whether the destination has a rate limit for each group.
+    pub has_group_rate: bool,
     /// Whether the destination has a concurrency or rate limit, or a group of jobs that has changed and must be evaluated.
     pub is_used: bool,
     /// Whether a job of the destination waits for its parts.
@@ -45,7 +47,7 @@ pub async fn admit(db: impl PgExecutor<'_>, destination: &str) -> Result<Admissi
         r#"
         -- admission::admit
         select admitted as "admitted!", ceil(extract(epoch from wait) * 1000)::bigint as wait_ms, may_send as "may_send!",
-               has_rate as "has_rate!", is_used as "is_used!", has_parents as "has_parents!"
+               has_rate as "has_rate!", has_group_rate as "has_group_rate!", is_used as "is_used!", has_parents as "has_parents!"
           from tailcar_outbox.tailcar_admit($1)
         "#,
         destination,
@@ -58,6 +60,7 @@ pub async fn admit(db: impl PgExecutor<'_>, destination: &str) -> Result<Admissi
         wait: row.wait_ms.map(milliseconds),
         may_send: row.may_send,
         has_rate: row.has_rate,
+        has_group_rate: row.has_group_rate,
         is_used: row.is_used,
         has_parents: row.has_parents,
     })
@@ -115,6 +118,7 @@ pub(crate) struct Gate {
     /// When [`admit`] has to be called again, even if no job changes.
     due_at: Option<Instant>,
     has_rate: bool,
+    has_group_rate: bool,
     has_parents: bool,
 }
 
@@ -132,6 +136,7 @@ impl Gate {
             used_at: admission.is_used.then_some(now).or(self.used_at),
             due_at: admission.wait.and_then(|wait| now.checked_add(wait)),
             has_rate: admission.has_rate,
+            has_group_rate: admission.has_group_rate,
             has_parents: admission.has_parents,
         };
         Ok(admission.may_send)
@@ -159,6 +164,12 @@ impl Gate {
 
     pub fn has_rate(&self) -> bool {
         self.has_rate
+    }
+
+    /// Whether a rate limit of either kind counts a job as started when it is claimed.
+    #[cfg(feature = "worker")]
+    pub fn counts_starts(&self) -> bool {
+        self.has_rate || self.has_group_rate
     }
 
     pub fn is_used(&self) -> bool {

@@ -217,7 +217,7 @@ impl Destination {
         let (room, since) = (self.room(), Instant::now());
         let room = match &mut self.reservation {
             Some(reservation) => {
-                room.at_most(reservation.make_room(self.occupied, room.size(), self.source.claims_jobs()))
+                room.at_most(reservation.make_room(self.occupied, room.size(), self.source.allows_prefetch()))
             }
             None => room,
         };

@@ -98,6 +98,13 @@ async fn function_works_on_no_event_before_the_schema_is_new_enough(db: PgPool) 
     postgres.ready().await.unwrap();
 }
 
+#[testkit::test(OwnSchema)]
+async fn no_function_has_a_call_planned_once_for_each_column_of_its_result(db: PgPool) {
+    let expanding = r"select proname::text from pg_proc where prosrc ~ '\(tailcar_\w+\(.*\)\)\.\*'
+                         and pronamespace = 'tailcar_outbox'::regnamespace";
+    assert_eq!(texts(&db, expanding).await, [""; 0]);
+}
+
 #[tokio::test]
 async fn database_that_is_away_stops_no_start() {
     let postgres = postgres(&settings("postgres://127.0.0.1:1/none".to_owned(), Tls::AsUrl)).unwrap();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::Limit;
-use tailcar::relay::admission::hold_back;
+use tailcar::relay::admission::{admit, hold_back};
 use tailcar::relay::{Relay, Settings};
 
 use crate::groups::outbox::{HOUR, NONE, Outbox, SYNC, job, jobs};
@@ -78,10 +78,61 @@ async fn retry_counts_against_the_rate(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
-async fn job_without_a_group_that_commits_between_admission_and_read_is_held_back(db: PgPool) {
-    let outbox = Outbox::new(db, &[Limit::destination_rate(1, HOUR)], &["1"]).await;
+async fn burst_without_groups_starts_at_the_first_admission(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::destination_rate(2, HOUR)], &[]).await;
+    outbox.admit().await;
+    outbox.enqueue(jobs("", 1..=1_500)).await;
+
+    let first = admit(&outbox.db, SYNC).await.unwrap();
+
+    assert_eq!((first.admitted, first.may_send), (2, true));
+    assert_eq!(outbox.send().await, ["1", "2"]);
+}
+
+#[testkit::test(OwnSchema)]
+async fn jobs_of_the_smoke_test_pass_a_limit_that_is_used_up(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &[]).await;
+    for limit in [Limit::destination_rate(1, HOUR), Limit::group_rate(1, HOUR), Limit::concurrency(1)] {
+        outbox.execute("delete from job; delete from artifact; delete from tailcar_admission").await;
+        outbox.limit(&[limit]).await;
+        outbox.add(&["1", "2"]).await;
+        assert_eq!(outbox.send().await, ["1"]);
+
+        outbox.execute("select tailcar_start_smoke('run', '{sync}', '', 0)").await;
+
+        outbox.admit().await;
+        assert_eq!(outbox.due_events().await.len(), 5, "{limit:?}");
+        let claimed = "select count(*) from outbox, tailcar_claim_job('sync', outbox.job_id, 0, '1 hour', false) as claim
+                        where outbox.job_type = 'tailcar-smoke' and answer = 'won'";
+        assert_eq!(outbox.text(claimed).await, "5", "{limit:?}");
+    }
+}
+
+/// Returns an outbox with a new rate of one job an hour, which job 1 has used up. Job 2 was enqueued before the rate was declared,
+/// and committed after the last admission.
+async fn with_a_job_that_missed_the_rate(db: PgPool) -> Outbox {
+    let outbox = Outbox::new(db, &[], &["1"]).await;
+    let mut writer = outbox.db.begin().await.unwrap();
+    job("2").enqueue(&mut writer).await.unwrap();
+    outbox.limit(&[Limit::destination_rate(1, HOUR)]).await;
     assert!(outbox.admit().await.has_rate);
-    outbox.add(&["2"]).await;
+    writer.commit().await.unwrap();
+    outbox
+}
+
+#[testkit::test(OwnSchema)]
+async fn worker_claims_only_the_jobs_that_the_rate_has_admitted(db: PgPool) {
+    let outbox = with_a_job_that_missed_the_rate(db).await;
+
+    let won = "select string_agg(job_id, ' ') from tailcar_exchange('sync', '{}', '{}', '{}', '{}', '{}', 9, '1 hour', true, null, 0)
+                where answer = 'won'";
+
+    assert_eq!(outbox.text(won).await, job("1").id().to_string());
+}
+
+#[testkit::test(OwnSchema)]
+async fn job_without_a_group_that_commits_between_admission_and_read_is_held_back(db: PgPool) {
+    let outbox = with_a_job_that_missed_the_rate(db).await;
     let read = outbox.due_events().await;
     let ids: Vec<_> = read.iter().map(|event| event.key.event_id.as_str()).collect();
 

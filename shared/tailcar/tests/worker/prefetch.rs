@@ -1,7 +1,7 @@
 //! A worker whose handlers run in child processes takes quick jobs before a process is free for them.
 
 use futures::future::BoxFuture;
-use serde_json::json;
+use serde_json::{Value, json};
 use tailcar::foreign::{self, Assignment, Capacity, CapacityGuard, Kind, Output, Processes, Remote, Report};
 
 use super::fixtures::*;
@@ -43,6 +43,10 @@ impl Processes for Pool {
 }
 
 fn worker(db: &PgPool, service: &Arc<Service>, failure: Option<Report>) -> Worker {
+    limited_worker(db, service, failure, &[])
+}
+
+fn limited_worker(db: &PgPool, service: &Arc<Service>, failure: Option<Report>, limits: &[Value]) -> Worker {
     let job_type = |name, destination, max_attempts| {
         json!({
             "name": name, "destination": destination, "max_attempts": max_attempts, "backoff_base": 2, "backoff_cap": 60,
@@ -52,7 +56,7 @@ fn worker(db: &PgPool, service: &Arc<Service>, failure: Option<Report>) -> Worke
     let description = json!({
         "version": foreign::PROTOCOL,
         "job_types": [job_type("call", "calls", 9), job_type("last", "calls", 1), job_type("other", "other", 9)],
-        "schedules": [], "event_queues": [], "limits": [], "for_workers": [], "reserved": {}, "failure_jobs": [],
+        "schedules": [], "event_queues": [], "limits": limits, "for_workers": [], "reserved": {}, "failure_jobs": [],
         "subscriptions": [],
     });
     // One more is kept for the other destination.
@@ -116,6 +120,30 @@ async fn last_attempt_is_not_claimed_before_it_has_a_process(db: PgPool) {
     service.answer();
     until_true(&db, ALL_AT_FIRST_ATTEMPT).await;
     running.stop().await;
+}
+
+async fn assert_nothing_is_prefetched_under(db: &PgPool, rate: &str) {
+    add(db, Call {}, BACKLOG).await;
+    let limit = json!({ "destination": "calls", "rule": { rate: [1_000_000, 1_000_000] }, "place": "here" });
+    let service = Service::silent();
+    let running = Running::spawn(limited_worker(db, &service, None, &[limit]));
+
+    service.until_called(PROCESSES).await;
+
+    assert_eq!(text(db, "select count(*) from outbox where is_taken").await, PROCESSES.to_string());
+    service.answer();
+    until_true(db, ALL_AT_FIRST_ATTEMPT).await;
+    running.stop().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn nothing_is_prefetched_under_a_rate_for_the_destination(db: PgPool) {
+    assert_nothing_is_prefetched_under(&db, "destination_rate").await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn nothing_is_prefetched_under_a_rate_for_each_group(db: PgPool) {
+    assert_nothing_is_prefetched_under(&db, "group_rate").await;
 }
 
 #[testkit::test(OwnSchema)]

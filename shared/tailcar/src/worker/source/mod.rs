@@ -40,9 +40,9 @@ pub(super) trait Source: Send + Sync {
     /// Keeps the source from claiming the jobs of the messages that it fetches, if it would otherwise do so.
     fn leave_jobs_unclaimed(&mut self) {}
 
-    /// Whether the source claims the new jobs that it fetches. Only then does fetching many at once save statements, and it also
-    /// means that no rate limit has counted them as started.
-    fn claims_jobs(&self) -> bool {
+    /// Whether jobs may be fetched before they can start. That saves statements only if the source claims the jobs that it fetches.
+    /// Under a rate limit, they would count as started, and might then start together with later ones.
+    fn allows_prefetch(&self) -> bool {
         false
     }
 

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use sqlx::{Connection, PgConnection};
+use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use super::exchange::{Content, Exchange};
@@ -68,8 +69,8 @@ pub(in crate::worker) struct Outbox {
     /// Whether a job has ended since the last exchange, other than by being completed in one.
     has_ended: bool,
     exchanged_at: Instant,
-    /// The connection of the last exchange, in case the next one follows closely.
-    connection: Option<Kept>,
+    /// The connections of the last exchange, in case the next one follows closely. Only a split exchange uses the second.
+    connections: [Option<Kept>; 2],
     has_failed: bool,
     may_claim: bool,
 }
@@ -85,7 +86,7 @@ impl Outbox {
             hidden: BTreeMap::new(),
             has_ended: false,
             exchanged_at: Instant::now(),
-            connection: None,
+            connections: [None, None],
             has_failed: false,
             may_claim: true,
         }
@@ -112,23 +113,31 @@ impl Outbox {
             && self.has_backlog
             && !self.gate.is_used()
             && !self.worker.leases.server.isolates
-            && self.worker.statements.free() + usize::from(self.connection.is_some()) >= FREE_TO_SPLIT
+            && self.worker.statements.free() + self.connections.iter().flatten().count() >= FREE_TO_SPLIT
     }
 
     /// Completes jobs with one statement while another claims new ones. Those start only after both have ended, so a crash repeats
     /// no more work than with a single statement.
     async fn exchange_split(&mut self, mut asked: Exchange<'_>, room: Room) -> Result<Exchanged, Error> {
-        let worker = Arc::clone(&self.worker);
+        let (worker, [mut first, mut second]) = (Arc::clone(&self.worker), mem::take(&mut self.connections));
         let finished =
             Exchange { done: mem::take(&mut asked.done), ..Exchange::new(self.destination, asked.lease) };
-        let complete = async |db: &mut PgConnection| finished.run(db).await;
+        let ((claiming, claim_ended), (completing, completion_ended)) =
+            (oneshot::channel(), oneshot::channel());
         let claim = async {
-            let claimed = self.exchange_whole(asked, room).await;
-            // The completions may take long, and no idle connection must wait for them.
-            self.connection = None;
+            let exchange = async |db: &mut PgConnection| self.exchange_on(db, asked, room).await;
+            let claimed = worker.statements.run_keeping(&mut first, exchange).await;
+            keep_briefly(&mut first, claiming, completion_ended).await;
             claimed
         };
-        let (claimed, completed) = tokio::join!(claim, worker.statements.run(complete));
+        let complete = async {
+            let completed =
+                worker.statements.run_keeping(&mut second, async |db| finished.run(db).await).await;
+            keep_briefly(&mut second, completing, claim_ended).await;
+            completed
+        };
+        let (claimed, completed) = tokio::join!(claim, complete);
+        self.connections = [first, second];
         // The claim could not see what the completions have made due, so the destination is not idle before it has looked again.
         worker.poller.unwatch(self.destination);
         // The claimed jobs have to start even if the other statement has failed. Each finished job then hands its completion to the
@@ -138,10 +147,10 @@ impl Outbox {
 
     async fn exchange_whole(&mut self, asked: Exchange<'_>, room: Room) -> Result<Exchanged, Error> {
         let worker = Arc::clone(&self.worker);
-        let mut connection = self.connection.take().filter(|_| self.exchanged_at.elapsed() < SPARE_TIME);
+        let mut connection = mem::take(&mut self.connections).into_iter().flatten().next();
         let exchange = async |db: &mut PgConnection| self.exchange_read_committed(db, asked, room).await;
         let exchanged = worker.statements.run_keeping(&mut connection, exchange).await;
-        self.connection = connection;
+        self.connections[0] = connection;
         exchanged
     }
 
@@ -175,7 +184,7 @@ impl Outbox {
         {
             asked.most = wanted;
         }
-        asked.may_claim = self.claims_jobs();
+        asked.may_claim = self.may_claim;
         asked.after = self.next_position();
         let mut answer = asked.run(&mut *db).await?;
         self.cursor = answer.cursor.or(self.cursor);
@@ -185,7 +194,9 @@ impl Outbox {
         if answer.events.len() < wanted {
             self.hand_to_poller(&asked, !answer.events.is_empty());
         }
-        self.gate.sift(db, &mut answer.events, |(key, _)| &key.event_id).await?;
+        if answer.events.iter().any(|(_, content)| matches!(content, Content::Taken { .. })) {
+            self.gate.sift(db, &mut answer.events, |(key, _)| &key.event_id).await?;
+        }
         let received = (room != Room::Closed).then(|| answer.events.into_iter().map(received).collect());
         Ok(Exchanged { completions: answer.completions, received })
     }
@@ -223,12 +234,12 @@ impl Outbox {
 impl Source for Outbox {
     fn until_due(&mut self, room: Room) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if self.connection.is_some() {
+            if self.connections.iter().any(Option::is_some) {
                 let spare = SPARE_TIME.saturating_sub(self.exchanged_at.elapsed());
                 if timeout(spare, self.until_next_exchange(room)).await.is_ok() {
                     return;
                 }
-                self.connection = None;
+                self.connections = [None, None];
             }
             self.until_next_exchange(room).await;
         })
@@ -245,6 +256,9 @@ impl Source for Outbox {
             }
             for (receipt, wait) in &self.hidden {
                 asked.hidden.push((key(receipt)?, *wait));
+            }
+            if self.exchanged_at.elapsed() >= SPARE_TIME {
+                self.connections = [None, None];
             }
             let exchanged = if self.should_split(done.len(), room) {
                 self.exchange_split(asked, room).await
@@ -265,10 +279,8 @@ impl Source for Outbox {
         self.may_claim = false;
     }
 
-    /// Under a rate limit the exchange only takes jobs. Some of them may not have been counted against the rate yet, and the gate
-    /// must first sift those out.
-    fn claims_jobs(&self) -> bool {
-        self.may_claim && !self.gate.has_rate()
+    fn allows_prefetch(&self) -> bool {
+        self.may_claim && !self.gate.counts_starts()
     }
 
     fn settle(&mut self, receipt: String, action: MessageAction) {
@@ -290,6 +302,19 @@ impl Source for Outbox {
         Box::pin(async move {
             if self.hidden.is_empty() { Ok(()) } else { self.exchange(&[], Room::Closed).await.map(drop) }
         })
+    }
+}
+
+/// Signals that one statement of a split exchange has `ended`, and waits for the `other`. That may take long, and no idle connection
+/// must wait for it.
+async fn keep_briefly(
+    connection: &mut Option<Kept>,
+    ended: oneshot::Sender<()>,
+    other: oneshot::Receiver<()>,
+) {
+    drop(ended);
+    if timeout(SPARE_TIME, other).await.is_err() {
+        *connection = None;
     }
 }
 
