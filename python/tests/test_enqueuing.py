@@ -232,6 +232,7 @@ def test_equal_payloads_are_one_job_whatever_the_order_of_their_sets_also_in_the
     @dataclass
     class Tagged:
         tags: list[set[int]]
+        nested: set[tuple[str, frozenset[int]]]
         at: datetime
 
     job_type, repeated_hour = tailcar.JobType("tagged", Tagged), datetime(2026, 10, 25, 2, 30, tzinfo=ZoneInfo("Europe/Berlin"))
@@ -239,7 +240,9 @@ def test_equal_payloads_are_one_job_whatever_the_order_of_their_sets_also_in_the
     one, other = (set(order) for order in ([0, 8], [8, 0]))
     assert list(one) != list(other)
 
-    outcomes = [job_type.enqueue(outbox.db, Tagged([tags], repeated_hour), key="a").is_new for tags in (one, other)]
+    payloads = [Tagged([tags], {(name, frozenset(tags)) for name in "xyz"}, repeated_hour) for tags in (one, other)]
+
+    outcomes = [job_type.enqueue(outbox.db, payload, key="a").is_new for payload in payloads]
 
     assert outcomes == [True, False]
 

@@ -6,13 +6,15 @@ A payload is stored as `jsonb`. If the handler would not get the same values bac
 import dataclasses
 import json
 import re
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timezone
 from decimal import Decimal
 from functools import cached_property, partial
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
+from pydantic_core import to_jsonable_python
 
 from .._errors import PayloadError
 
@@ -127,18 +129,31 @@ def stable_json(value: Any, original: Any) -> str:
 
 
 def _sort_sets(value: Any, original: Any) -> None:
-    if isinstance(value, dict) and isinstance(original, dict):
-        items, originals = value.values(), original.values()
-    elif isinstance(value, list) and isinstance(original, list | tuple):
-        items, originals = value, original
-    else:
-        if isinstance(value, list) and isinstance(original, set | frozenset):
-            value.sort(key=_storable)
-        return
-    if len(items) == len(originals):
-        for item, was in zip(items, originals, strict=True):
-            if type(item) not in SCALARS:
-                _sort_sets(item, was)
+    pairs: Iterable[tuple[Any, Any]] = ()
+    if isinstance(value, dict) and isinstance(original, dict) and len(value) == len(original):
+        pairs = zip(value.values(), original.values(), strict=True)
+    elif isinstance(value, list) and isinstance(original, list | tuple) and len(value) == len(original):
+        pairs = zip(value, original, strict=True)
+    elif isinstance(value, list) and isinstance(original, set | frozenset):
+        _sort_set(value, original)
+    for item, was in pairs:
+        if type(item) not in SCALARS:
+            _sort_sets(item, was)
+
+
+def _sort_set(items: list[Any], original: Iterable[object]) -> None:
+    # The two need not be in the same order, so an item that may hold further sets is matched by its content.
+    plain = partial(to_jsonable_python, bytes_mode="hex", serialize_unknown=True)
+    nested = {_content(plain(was)): was for was in original if isinstance(was, tuple | frozenset)}
+    for item in items:
+        if isinstance(item, list):
+            _sort_sets(item, nested.get(_content(item)))
+    items.sort(key=_storable)
+
+
+def _content(value: object) -> object:
+    """Returns a key that is the same for every order of the lists in `value`."""
+    return frozenset(Counter(map(_content, value)).items()) if isinstance(value, list) else repr(value)
 
 
 def _storable(value: object) -> str:
