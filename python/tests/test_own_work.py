@@ -335,4 +335,6 @@ def test_task_stays_within_its_transaction_and_each_callback_runs(run_tasks, out
     )
 
     assert ends == [*2 * ["OUTSIDE_TRANSACTION"], "TASK_FAILED", OK, OK, OK, "BAD_PAYLOAD"]
+    # A callback runs after its job has ended.
+    until(lambda: "3" in (outbox.value(ROWS) or []))
     assert outbox.value(ROWS) == ["1", "2", "3"]
