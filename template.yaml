@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 5a673f1f54b44a12
+      SchemaHash: 5fd0415f6403eb0c
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

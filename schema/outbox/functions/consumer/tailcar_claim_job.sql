@@ -111,7 +111,7 @@ begin
                sent_at          = case when is_taken then sent_at else coalesce(sent_at, now()) end
          where job_id = its.job_id
         returning * into its;
-        return (select tailcar_answer_of('won', its, job) from job where job_id = its.job_id);
+        select * into result from tailcar_answer_of('won', its);
     elsif result.answer = 'early' then
         result.wait := nullif(greatest(case when its.status <> 'CLAIMED' then its.next_attempt_at end, paused, now()) - now(), '0');
         if tailcar_waits_in_outbox(its, its.next_attempt_at) then

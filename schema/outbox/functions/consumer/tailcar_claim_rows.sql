@@ -36,11 +36,6 @@ begin
                end
         returning *
     )
-    select (answer).*
-      from won
-     cross join lateral (select tailcar_answer_of('won', row(won.*)::outbox, job) as answer
-                           from job
-                          where job_id = won.job_id
-                         offset 0) as built;
+    select answer.* from won, tailcar_answer_of('won', row(won.*)::outbox) as answer;
 end
 $function$;

@@ -89,9 +89,9 @@ begin
                    lease_until  = case when ctid = any(unlocked) then now() else lease_until end
              -- A row that was claimed above has a new address.
              where ctid = any(places)
-            returning tailcar_answer_of('taken', outbox, null) as answer
+            returning *
         )
-        select (answer).* from taken;
+        select answer.* from taken, tailcar_answer_of('taken', row(taken.*)::outbox) as answer;
     end if;
 end
 $function$;

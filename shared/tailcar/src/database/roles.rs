@@ -54,7 +54,7 @@ pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Er
                             and has_table_privilege('tailcar_outbox.tailcar_worker', 'insert')),
                ('relay', has_column_privilege('tailcar_outbox.lane', 'lease_token', 'update')),
                ('reconciler', has_table_privilege('tailcar_outbox.tailcar_runner', 'update')),
-               ('janitor', has_function_privilege('tailcar_outbox.tailcar_remove_jobs(interval, bigint)', 'execute'))) as checks (component, is_granted)
+               ('janitor', has_function_privilege('tailcar_outbox.tailcar_remove_jobs(interval, bigint, timestamptz)', 'execute'))) as checks (component, is_granted)
          where component = any($1) and not is_granted
         "#,
         components as &[&str],

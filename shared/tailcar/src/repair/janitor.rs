@@ -10,6 +10,7 @@
 
 use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use serde::Serialize;
 use sqlx::{PgExecutor, PgPool};
 use tracing::{debug, info};
@@ -112,9 +113,9 @@ async fn workers_retention(db: impl PgExecutor<'_>) -> Result<Duration, Error> {
 
 async fn run_on(db: &BoundedPool, retention: &Retention, time: TimeLeft) -> Result<JanitorReport, Error> {
     let Retention { age, batch, batch_time } = *retention;
-    let mut report = JanitorReport::default();
+    let (mut report, mut reached) = (JanitorReport::default(), None);
     loop {
-        let removed = db.run(async |db| remove_jobs(db, age, batch).await).await?;
+        let removed = db.run(async |db| remove_jobs(db, age, batch, &mut reached).await).await?;
         let published = db.run(async |db| remove_published(db, age, batch).await).await?;
         let quarantined = db.run(async |db| remove_quarantined(db, age, batch).await).await?;
         report.jobs += removed;
@@ -145,16 +146,27 @@ impl JanitorReport {
 
 /// Removes at most `limit` jobs that finished longer than `age` ago, and returns their number. For a dead job that an operator has
 /// dismissed, the age counts from the dismissal.
-pub async fn remove_jobs(db: impl PgExecutor<'_>, age: Duration, limit: i64) -> Result<u64, Error> {
-    let removed = sqlx::query_scalar!(
+///
+/// It begins at the time `reached`, and advances that. So a series of calls reads only once the old jobs that have to stay, such as
+/// the parts of a parent that still waits.
+pub async fn remove_jobs(
+    db: impl PgExecutor<'_>,
+    age: Duration,
+    limit: i64,
+    reached: &mut Option<DateTime<Utc>>,
+) -> Result<u64, Error> {
+    let batch = sqlx::query!(
         r#"
         -- janitor::remove_jobs
-        select tailcar_outbox.tailcar_remove_jobs($1, $2) as "jobs!"
+        select removed as "removed!", reached from tailcar_outbox.tailcar_remove_jobs($1, $2, $3)
         "#,
         interval(age),
         limit,
+        *reached,
     );
-    Ok(unsigned(removed.fetch_one(db).fault_point("janitor::remove_jobs").await?))
+    let batch = batch.fetch_one(db).fault_point("janitor::remove_jobs").await?;
+    *reached = batch.reached.or(*reached);
+    Ok(unsigned(batch.removed))
 }
 
 /// Removes the rows of worker processes that are gone from `tailcar_worker`. That table has to stay small, because the web

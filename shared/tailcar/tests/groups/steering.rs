@@ -169,7 +169,7 @@ async fn parked_job_expires_on_time_without_a_message_and_retention_removes_it(d
     assert_eq!(outbox.text("select max(ordering_key) from job").await, "acme");
     outbox.succeed("a1").await;
     dismiss(&outbox.db, &outbox.order("i1").await).await.unwrap();
-    assert_eq!(janitor::remove_jobs(&outbox.db, Duration::ZERO, 10).await.unwrap(), 2);
+    assert_eq!(janitor::remove_jobs(&outbox.db, Duration::ZERO, 10, &mut None).await.unwrap(), 2);
     outbox.assert_tidy().await;
 }
 

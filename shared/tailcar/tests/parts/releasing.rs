@@ -117,7 +117,7 @@ async fn repeat_of_a_parent_writes_no_parts_and_a_repeated_part_counts_once(db: 
 #[testkit::test(OwnSchema)]
 async fn retention_keeps_parts_until_their_parent_has_ended(db: PgPool) {
     let outbox = family(db, &["1"], "hold").await;
-    let remove = async || outbox.text("select tailcar_remove_jobs('0', 10)").await;
+    let remove = async || outbox.text("select removed from tailcar_remove_jobs('0', 10)").await;
     outbox.succeed("1").await;
     assert_eq!(remove().await, "0");
     outbox.send().await;

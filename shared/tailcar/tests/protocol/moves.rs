@@ -94,7 +94,7 @@ impl Move {
                     Order { selection, dry_run: false, who: "ada".to_owned(), why: "a test".to_owned() };
                 tailcar::repair::operator::redrive::redrive(db, &order, None).await.unwrap();
             }
-            Self::Retire => drop(remove_jobs(session, Duration::ZERO, 10).await.unwrap()),
+            Self::Retire => drop(remove_jobs(session, Duration::ZERO, 10, &mut None).await.unwrap()),
             Self::Delete => drop(sqlx::query("delete from job").execute(session).await.unwrap()),
         }
     }

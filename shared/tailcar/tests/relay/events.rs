@@ -162,13 +162,13 @@ async fn retention_removes_old_events_that_were_sent_or_dismissed_and_no_others(
     tell(&db, &["d1"]).await;
     let clean = async || {
         let events = janitor::remove_published(&db, Duration::ZERO, 10).await.unwrap();
-        events + janitor::remove_jobs(&db, Duration::ZERO, 10).await.unwrap()
+        events + janitor::remove_jobs(&db, Duration::ZERO, 10, &mut None).await.unwrap()
     };
 
     assert_eq!(clean().await, 2);
     execute(&db, "update job_death set finished_at = now() - interval '1 year'").await;
     dismiss(&db, &order(&ids[..1])).await.unwrap();
-    assert_eq!(janitor::remove_jobs(&db, Duration::from_hours(24), 10).await.unwrap(), 0);
+    assert_eq!(janitor::remove_jobs(&db, Duration::from_hours(24), 10, &mut None).await.unwrap(), 0);
     assert_eq!(clean().await, 1);
 
     execute(&db, "update integration_event set created_at = now() - interval '1 year'").await;

@@ -256,7 +256,7 @@ impl World {
 
     async fn repair(&mut self) {
         self.reconcile().await;
-        janitor::remove_jobs(&self.outbox.db, 5 * HOUR, 10).await.unwrap();
+        janitor::remove_jobs(&self.outbox.db, 5 * HOUR, 10, &mut None).await.unwrap();
         let returned = Vec::from_iter(take(&mut self.random, &mut self.queue));
         decide(&self.outbox.db, SYNC, &returned, Backoff { base: WAIT, cap: WAIT }).await.unwrap();
     }

@@ -8,7 +8,7 @@ use crate::model::subject::{Slot, hours};
 
 impl Real {
     pub(super) async fn purge(&self) -> Outcome {
-        Outcome::Removed(janitor::remove_jobs(&self.db, hours(RETENTION), 500).await.unwrap())
+        Outcome::Removed(janitor::remove_jobs(&self.db, hours(RETENTION), 500, &mut None).await.unwrap())
     }
 
     pub(super) async fn delete(&self, slot: Slot) -> Outcome {

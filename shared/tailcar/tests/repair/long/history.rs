@@ -17,7 +17,7 @@ use tailcar::repair::reconciler::{self, Pace, Position};
 use tailcar::{Cancellation, Enqueued, JobState, NewJob};
 use testkit::jobs::{DESTINATION, LEASE, asked, new_job, put_in_state, queued, succeed_where};
 use testkit::number::whole;
-use testkit::outbox::{buffers_of, fill, vacuum};
+use testkit::outbox::{buffers_in, buffers_of, fill, vacuum};
 
 async fn execute(db: &PgPool, sql: &str) {
     sqlx::raw_sql(AssertSqlSafe(sql)).execute(db).await.unwrap();
@@ -59,6 +59,28 @@ async fn job_without_its_event_still_answers_for_its_message_and_its_key(db: PgP
 }
 
 #[testkit::test(OwnSchema)]
+async fn old_parts_of_a_parent_that_still_waits_are_read_by_the_first_batch_only(db: PgPool) {
+    let parent = queued(&db, &new_job("parent")).await;
+    fill(&db, "filler", "parts", 5_000, "{}").await.unwrap();
+    execute(&db, &format!("update job set parent_id = '{parent}' where destination = 'filler'")).await;
+    succeed_where(&db, "destination = 'filler'").await;
+    fill(&db, "filler", "later", 30, "{}").await.unwrap();
+    succeed_where(&db, "destination = 'filler'").await;
+    let (mut session, mut reached) = (db.acquire().await.unwrap(), None);
+    let mut batch = async || {
+        let remove = async |db: &mut PgConnection| {
+            janitor::remove_jobs(db, Duration::ZERO, 10, &mut reached).await.unwrap()
+        };
+        buffers_in(&mut session, &["job"], remove).await.unwrap()
+    };
+
+    let ((first, first_read), (second, second_read)) = (batch().await, batch().await);
+
+    assert_eq!((first, second), (10, 10));
+    assert!(second_read * 20 < first_read, "{first_read} buffers, and then {second_read}");
+}
+
+#[testkit::test(OwnSchema)]
 async fn plans_made_for_an_empty_outbox_hold_in_a_backlog(db: PgPool) {
     const BOUNDS: Bounds = Bounds { events: 100, bytes: 1 << 20, body_bytes: 1 << 20 };
     execute(&db, "alter table job set (autovacuum_enabled = false); alter table outbox set (autovacuum_enabled = false)").await;
@@ -82,7 +104,7 @@ async fn plans_made_for_an_empty_outbox_hold_in_a_backlog(db: PgPool) {
             .unwrap();
         gauges::new_events(&mut *db).await.unwrap();
         gauges::dead_events(&mut *db).await.unwrap();
-        janitor::remove_jobs(&mut *db, Duration::ZERO, 10).await.unwrap();
+        janitor::remove_jobs(&mut *db, Duration::ZERO, 10, &mut None).await.unwrap();
     };
     let mut session = db.acquire().await.unwrap();
     // PostgreSQL may keep a plan after five executions.
