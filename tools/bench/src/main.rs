@@ -17,6 +17,7 @@ mod meter;
 mod plan;
 mod proxy;
 mod relay;
+mod short_cuts;
 mod work;
 mod worker;
 mod queues {

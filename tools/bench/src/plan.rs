@@ -17,6 +17,7 @@ use crate::queues::pgmq::{self, Pgmq};
 use crate::queues::river::{self, River};
 use crate::queues::tailcar::{self, Tailcar};
 use crate::relay::{self, LANES, Lanes, ORDERED};
+use crate::short_cuts;
 use crate::work::{self, enqueue_from_rust, enqueue_in_bulk};
 use crate::worker::{self, Setup, Standing};
 
@@ -155,6 +156,9 @@ pub fn groups(jobs: usize, history: usize) -> Vec<Vec<Measurement>> {
             rows::<Tailcar>("row-shared", PLAIN, jobs / 4, Shared),
             rows::<Pgmq>("row-shared", PLAIN, jobs / 4, Shared),
         ],
+        short_cut("enqueue", jobs / 4, short_cuts::ENQUEUE, work::enqueue_from_sql),
+        short_cut("claim", jobs, short_cuts::CLAIM, short_cuts::claim),
+        short_cut("complete", jobs / 4, short_cuts::COMPLETE, short_cuts::complete),
         vec![drain("relay-instant", all, 3 * jobs, LANES, Duration::ZERO)],
         vec![drain("relay-10ms", all, 3 * jobs, LANES, SQS)],
         vec![drain("relay-fifo", all, 3 * jobs, ORDERED, SQS)],
@@ -182,6 +186,17 @@ fn under<Q: Queue>(
 
 fn from_sql<Q: Queue>(jobs: usize, sql: &'static str) -> Vec<Measurement> {
     under::<Q>("enqueue-sql", PLAIN, jobs, async move |entrant| work::enqueue_from_sql(entrant, sql).await)
+}
+
+fn short_cut(
+    what: &str,
+    jobs: usize,
+    [short, general]: [&'static str; 2],
+    work: impl AsyncFn(&Entrant<Tailcar>, &'static str) + Copy + 'static,
+) -> Vec<Vec<Measurement>> {
+    [(format!("cut-{what}"), short), (format!("cut-{what}-general"), general)]
+        .map(|(name, sql)| under(&name, PLAIN, jobs, async move |entrant| work(entrant, sql).await))
+        .into()
 }
 
 fn finish<Q: Queue>(batch: usize, conditions: &[Condition], jobs: usize) -> Vec<Measurement> {
