@@ -1,6 +1,6 @@
 //! Slow transactions of one batch run side by side, and none of their jobs pays for that.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -48,7 +48,10 @@ async fn hanging_at_once(
     sqlx::query("select pg_advisory_xact_lock(1)").execute(&mut *gate).await.unwrap();
     let jobs = enqueue(db, statements).await;
     let watch = async {
+        // After half of the invocation's time, a transaction is overtaken in any case.
+        let began = Instant::now();
         while whole(db, waiting).await < least {
+            assert!(began.elapsed() < MINUTE / 3, "fewer than {least} transactions run at once");
             sleep(Duration::from_millis(10)).await;
         }
         // A further transaction would start in this time.
@@ -76,7 +79,7 @@ async fn transactions_that_hang_leave_one_connection_free(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn slow_transactions_use_all_connections_once_one_has_ended(db: PgPool) {
     let statements = ["select pg_sleep(0.2)", HANG, HANG, HANG, HANG, HANG];
-    assert_eq!(hanging_at_once(&db, &pool_of(&db, 4), &db, &statements, 3).await, 4);
+    assert_eq!(hanging_at_once(&db, &pool_of(&db, 4), &db, &statements, 4).await, 4);
 }
 
 #[testkit::test(OwnSchema)]
