@@ -64,7 +64,9 @@ async fn inject(site: &Site, workers: &[Worker], what: Fault) {
             }
         }
         Fault::EndSession(who) => drop(end_session(&site.world.db, who).await),
-        Fault::LoseCommit => site.database.lose_response("COMMIT"),
+        Fault::LoseCommit { of_job } => {
+            site.database.lose_response(if of_job { "-- commit::send" } else { "COMMIT" });
+        }
         Fault::DatabaseAway(pause) => {
             site.database.go_down();
             let database = site.database.clone();

@@ -110,7 +110,7 @@ impl Site {
             Fault::Kill(_) => "kills",
             Fault::Freeze(..) => "freezes",
             Fault::EndSession(_) => "sessions_ended",
-            Fault::LoseCommit => "commits_to_lose",
+            Fault::LoseCommit { .. } => "commits_to_lose",
             Fault::DatabaseAway(_) => "database_away",
             Fault::Crash => "database_crashes",
             Fault::TimePasses(_) => "jumps_in_time",

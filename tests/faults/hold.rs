@@ -47,8 +47,12 @@ async fn frozen_consumer(
     world: &World,
     functions: &mut Functions<'_>,
     passage: &str,
+    finish_mode: &str,
 ) -> Result<(Sandbox, Receiver<testkit::runtime_api::Answer>)> {
-    let environment = world.environment(DESTINATION).with_fault(&format!("{passage}:stop:1"));
+    let environment = world
+        .environment(DESTINATION)
+        .with_fault(&format!("{passage}:stop:1"))
+        .with(subject::FINISH_MODE, finish_mode);
     let mut sandbox = world.start(CONSUMER, &environment).await?;
     let mapping = functions.mapping(DESTINATION);
     let batch = mapping.receive().await?.ok_or("no message")?;
@@ -57,11 +61,13 @@ async fn frozen_consumer(
     Ok((sandbox, answer))
 }
 
+/// Only a shared transaction completes its jobs in one message and commits in another, so only that can freeze with their locks.
 async fn frozen_in_transaction(servers: &Servers) -> Result<Finding> {
-    let world = sent(servers, &["succeed"]).await?;
+    let world = sent(servers, &["quick", "quick"]).await?;
     let mut finding = Finding::default();
     let mut functions = Functions::new(&world, Consumers::Subject);
-    let (sandbox, answer) = frozen_consumer(&world, &mut functions, "finish::complete.after").await?;
+    let (sandbox, answer) =
+        frozen_consumer(&world, &mut functions, "finish::complete.after", "shared").await?;
 
     let started = Instant::now();
     let free = "select count(*) from (select from outbox for update skip locked) as free";
@@ -74,16 +80,12 @@ async fn frozen_in_transaction(servers: &Servers) -> Result<Finding> {
         finding.violate("the row stayed locked");
     }
     functions.settle().await?;
-    let before = world.count("select attempt_count::bigint from jobs").await?;
+    let before = world.count("select sum(attempt_count) from jobs").await?;
     sandbox.thaw();
     // Whatever it returns, it must not have changed anything.
     let _ = tokio::time::timeout(FUNCTION_TIMEOUT, answer).await;
-    finding.expect(
-        "attempts_after_thaw",
-        world.count("select attempt_count::bigint from jobs").await?,
-        before,
-    );
-    finding.expect("effects", world.count("select count(*) from subject_effect").await?, 1);
+    finding.expect("attempts_after_thaw", world.count("select sum(attempt_count) from jobs").await?, before);
+    finding.expect("effects", world.count("select count(*) from subject_effect").await?, 2);
     rest(functions, &world, &mut finding).await?;
     world.end().await?;
     Ok(finding)
@@ -191,7 +193,7 @@ async fn last_attempt(servers: &Servers) -> Result<Finding> {
         .execute(&world.db)
         .await?;
     let mut functions = Functions::new(&world, Consumers::Subject);
-    let (frozen, answer) = frozen_consumer(&world, &mut functions, "finish::complete.before").await?;
+    let (frozen, answer) = frozen_consumer(&world, &mut functions, "commit::send.before", "own").await?;
     functions.mapping(DESTINATION).time_passes().await;
     functions.consume().await?;
     finding.expect("claimed", world.count("select count(*) from jobs where status = 'CLAIMED'").await?, 1);

@@ -28,7 +28,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 const WATCHES: u32 = 3;
 
 /// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 52] = [
+const NOT_PASSED: [(&str, &str); 53] = [
     ("poller::long_poll.", "only reads"),
     ("filter::unsent_events.", "only reads"),
     ("filter::waiting_parents.", "only reads"),
@@ -39,6 +39,7 @@ const NOT_PASSED: [(&str, &str); 52] = [
     ("gauges::", "the monitor only reads"),
     ("window::newest_windows.", "the monitor only reads"),
     ("backend::", "only reads"),
+    ("session::restore.", "only changes settings of a worker's session, after its job has committed"),
     ("open_transactions::", "only reads, and only while an old snapshot makes rescans slow"),
     ("watchdog::", "only reads, on a connection of its own"),
     (

@@ -30,7 +30,7 @@ struct Frozen {
 
 impl Frozen {
     async fn new(world: &World, functions: &mut Functions<'_>) -> Result<Self> {
-        let environment = world.environment(DESTINATION).with_fault("finish::complete.before:stop:1");
+        let environment = world.environment(DESTINATION).with_fault("commit::send.before:stop:1");
         let mut sandbox = world.start(CONSUMER, &environment).await?;
         let mapping = functions.mapping(DESTINATION);
         let batch = mapping.receive().await?.ok_or("no message")?;

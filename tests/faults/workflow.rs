@@ -14,7 +14,7 @@ use crate::{Extent, Scenario};
 const DEATHS: [(&str, &str); 4] = [
     ("starter", "temporal::start_workflow.before:kill:1"),
     ("starter", "temporal::start_workflow.after:kill:1"),
-    ("starter", "transaction::commit.before:kill:1"),
+    ("starter", "commit::send.before:kill:1"),
     ("relay", "sqs::send_message_batch.before:kill:1"),
 ];
 

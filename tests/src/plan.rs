@@ -21,8 +21,10 @@ pub enum Fault {
     Freeze(usize, Duration),
     /// Ends a server process of PostgreSQL, and with it a session.
     EndSession(usize),
-    /// Loses the response to the next COMMIT.
-    LoseCommit,
+    /// Loses the response to the next commit of a job, or to the next plain COMMIT.
+    LoseCommit {
+        of_job: bool,
+    },
     /// Makes PostgreSQL unreachable for a while.
     DatabaseAway(Duration),
     /// Crashes PostgreSQL, which then recovers.
@@ -79,7 +81,7 @@ fn fault(rng: &mut Rng) -> Fault {
         0..25 => Fault::Kill(who),
         25..45 => Fault::Freeze(who, Duration::from_millis(rng.u64(50..3_000))),
         45..53 => Fault::EndSession(who),
-        53..61 => Fault::LoseCommit,
+        53..61 => Fault::LoseCommit { of_job: who.is_multiple_of(2) },
         61..64 => Fault::DatabaseAway(Duration::from_millis(rng.u64(50..1_500))),
         64..65 => Fault::Crash,
         65..80 => Fault::TimePasses(Duration::from_secs(jump(rng))),

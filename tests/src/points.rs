@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     /// Code whose calls need no fault point, with the reason.
-    const EXCUSED: [(&str, &str); 13] = [
+    const EXCUSED: [(&str, &str); 12] = [
         (
             "shared/tailcar/src/lambda/deploy/default_privileges.rs",
             "one statement, which each run of the migrator repeats",
@@ -163,10 +163,6 @@ mod tests {
         (
             "shared/tailcar/src/database/own_migrations.rs",
             "one transaction per migration, before any component starts",
-        ),
-        (
-            "shared/tailcar/src/attempt/session.rs",
-            "ends a job's transaction, within the point `transaction::commit`",
         ),
         ("shared/tailcar/src/lambda/signed.rs", "only the command and the demo use it"),
         ("shared/tailcar/src/lambda/deploy/custom_resource.rs", "CloudFormation has its own timeout"),

@@ -284,7 +284,6 @@ impl Case {
     /// Whether it gets faults at `passage`. A point that depends on timing belongs to the one case that arranges for it.
     pub fn strikes(self, passage: &str) -> bool {
         match passage.split('.').next() {
-            Some("transaction::chain") => self == Self::ConsumerChaining,
             Some("lease::renew") => self == Self::RelayRenewing,
             _ if self == Self::ReconcilerOfSchedules => passage.starts_with("stored::"),
             _ if self.is_on_demand() => {

@@ -27,6 +27,7 @@
 
 pub mod answer;
 pub mod claim;
+mod commit;
 pub(crate) mod deadline;
 pub(crate) mod delegation;
 pub(crate) mod end;

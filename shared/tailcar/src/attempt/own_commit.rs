@@ -15,7 +15,7 @@ use crate::fault::FaultPoint;
 
 /// If the connection of a stopped handler has not answered after this time, it probably still runs one of the handler's
 /// statements. The server is then asked about the transaction on another connection.
-const BUSY_TIME: Duration = Duration::from_millis(100);
+pub(super) const BUSY_TIME: Duration = Duration::from_millis(100);
 /// The timeout for finding out whether a stopped handler has ended its transaction. It must fit into the 5 s that a stopping
 /// worker has for releasing its jobs.
 const CHECK_TIME: Duration = Duration::from_secs(3);

@@ -1,11 +1,8 @@
 //! The connection on which a handler's `apply` writes its rows, together with its open transaction.
 //!
-//! A handler may change the session's role or search path. Tailcar's own statements depend on both, so this module reads them
-//! at the start, and restores them before the job is completed.
-//!
-//! No job inherits another's session. A connection of the service's pool goes back to that pool after each job, so that the pool's
-//! hooks run. A connection of Tailcar's own is reset in the message that ends the job's transaction, which reaches the same server
-//! process even behind a pooler.
+//! No job inherits another's session. A connection of Tailcar's own is reset in the message that ends the job's transaction, which
+//! reaches the same server process even behind a pooler. A connection of the service's pool goes back to that pool after each job, so
+//! that the pool's hooks run. Tailcar only restores its role and search path, on which its own statements depend.
 //!
 //! A *message* here is one message of PostgreSQL's protocol. It can hold several statements, which then take a single round
 //! trip.
@@ -32,6 +29,8 @@ pub(super) const NEXT_START: &str = "statement_timestamp() as next_start";
 const KEPT_SETTINGS: [&str; 6] =
     ["idle_session_timeout", "application_name", "client_encoding", "DateStyle", "TimeZone", "search_path"];
 
+const OPEN: &str = "the transaction has not ended";
+
 type Begun<'c> = Option<PgTransaction<'c>>;
 
 self_cell!(
@@ -54,7 +53,16 @@ impl Lent {
     }
 
     fn tx(&mut self) -> &mut PgConnection {
-        self.with_dependent_mut(|_, tx| tx.as_deref_mut().expect("the transaction has not ended"))
+        self.with_dependent_mut(|_, tx| tx.as_deref_mut().expect(OPEN))
+    }
+
+    async fn commit(&mut self) -> sqlx::Result<()> {
+        let commit = self.with_dependent_mut(|_, tx| tx.take().expect(OPEN).commit().boxed());
+        commit.fault_point("session::commit").await
+    }
+
+    async fn roll_back(&mut self) -> sqlx::Result<()> {
+        self.with_dependent_mut(|_, tx| tx.take().expect(OPEN).rollback().boxed()).await
     }
 
     fn close(self) {
@@ -68,7 +76,11 @@ pub(crate) struct Open {
     lent: Lent,
     /// The role and search path that the connection had when it came from the pool. They need not be the server's defaults.
     settings: Settings,
-    /// The statement that makes the session as it came from the pool. It is `None` for a connection of the service's pool.
+    /// Whether a job has committed, and left other `settings` in a session of the service's pool.
+    is_altered: bool,
+    /// The statement that gives the rest of a transaction the role in `settings`.
+    own_role: String,
+    /// The statements that make the session as it came from the pool. It is `None` for a connection of the service's pool.
     reset: Option<String>,
     pub backend: Backend,
     /// When the transaction began, by the server's clock. It is `None` if the session has a `DateStyle` that sqlx cannot read.
@@ -85,7 +97,7 @@ impl Open {
         let (backend, settings) = (Backend::COLUMNS, Settings::SHOW);
         let kept = if is_own { kept_settings() } else { "null".to_owned() };
         let message = format!(
-            "-- transaction::begin\nselect {backend}, {NEXT_START}, {kept} as kept; {settings} commit; {beginning}"
+            "-- transaction::begin\nselect {backend}, {NEXT_START}, {kept} as kept; {settings}; commit; {beginning}"
         );
         let begin = async {
             lent.begin().await?;
@@ -94,14 +106,16 @@ impl Open {
                 .fault_point("transaction::begin")
                 .await?;
             let (first, settings) = rows.split_first().ok_or(sqlx::Error::RowNotFound)?;
+            let settings = Settings::read(settings).ok_or(sqlx::Error::RowNotFound)?;
+            let own_role = format!("set local role = \"{}\";", settings.role.replace('"', "\"\""));
             let reset = first
                 .try_get::<Option<&str>, _>("kept")?
-                .map(|kept| format!("select tailcar_outbox.tailcar_reset_session({kept})"));
-            Ok((Backend::read(first)?, Settings::read(settings)?, reset, next_start(&rows)))
+                .map(|kept| format!("{own_role} select tailcar_outbox.tailcar_reset_session({kept})"));
+            Ok((Backend::read(first)?, settings, own_role, reset, next_start(&rows)))
         };
         match within(ANSWER_TIME, begin).await.unwrap_or_else(|_| Err(silence())) {
-            Ok((backend, settings, reset, server_start)) => {
-                Ok(Self { lent, settings, reset, backend, server_start })
+            Ok((backend, settings, own_role, reset, server_start)) => {
+                Ok(Self { lent, settings, is_altered: false, own_role, reset, backend, server_start })
             }
             Err(error) => {
                 lent.close();
@@ -110,58 +124,61 @@ impl Open {
         }
     }
 
-    /// Returns the connection. Panics after [`Self::commit_last`] or [`Self::roll_back`].
+    /// Returns the connection. Panics after [`Self::roll_back`].
     pub(crate) fn tx(&mut self) -> &mut PgConnection {
         self.lent.tx()
     }
 
-    /// Restores the connection's original role and search path, if the handler has changed them. `left` holds their values after
-    /// the handler has run.
-    pub(crate) async fn restore(&mut self, left: &Settings) -> sqlx::Result<()> {
-        if *left == self.settings { Ok(()) } else { self.settings.clone().restore(self.tx()).await }
+    /// Returns the statement that undoes a handler's change of role until the end of the transaction. That role may lack the privileges
+    /// for Tailcar's own statements.
+    pub(super) fn own_role(&self) -> &str {
+        &self.own_role
     }
 
-    /// Builds one query that ends the current transaction with `ending`. On a connection of Tailcar's own, it then resets the session
-    /// and begins the next job's transaction with `beginning`. Any other connection is left in an empty transaction, which sqlx rolls
-    /// back on the way to the pool.
-    pub(super) fn chain(&self, ending: &str, beginning: &str) -> sqlx::RawSql {
-        // The reset has a transaction of its own. Otherwise it would become part of the next, whose rollback would undo it.
-        sqlx::raw_sql(AssertSqlSafe(match &self.reset {
-            Some(reset) => format!("{ending}; begin; {reset}; commit; {beginning}"),
-            None => format!("{ending}; begin"),
-        }))
+    /// Returns the statements that commit. They also begin another transaction, since sqlx still believes that one is open, and so that
+    /// a pooler does not pass the session on before it is clean.
+    ///
+    /// On a connection of Tailcar's own they reset the session, and `next` then begins the transaction of another job.
+    pub(super) fn commit_and(&self, next: Option<&str>) -> String {
+        match (&self.reset, next) {
+            // The reset has a transaction of its own. Otherwise it would become part of the next, whose rollback would undo it.
+            (Some(reset), Some(next)) => format!("commit; begin; {reset}; commit; {next}"),
+            (Some(reset), None) => format!("commit; begin; {reset}"),
+            (None, _) => format!("commit; begin; {}", Settings::SHOW),
+        }
     }
 
-    /// Commits, and begins no other transaction.
-    pub(crate) async fn commit_last(&mut self) -> sqlx::Result<()> {
-        self.end(true).fault_point("transaction::commit").await
+    /// Takes the rows of a message that selects [`NEXT_START`] first, and ends with [`Self::commit_and`].
+    pub(super) fn note_commit(&mut self, rows: &[PgRow]) {
+        self.server_start = next_start(rows);
+        self.is_altered = self.reset.is_none() && Settings::read(rows).as_ref() != Some(&self.settings);
     }
 
-    /// Rolls the transaction back. It does nothing after [`Self::commit_last`], even if that has failed.
-    pub(crate) async fn roll_back(&mut self) -> sqlx::Result<()> {
-        self.end(false).await
-    }
-
-    async fn end(&mut self, commits: bool) -> sqlx::Result<()> {
-        // A rollback needs the reset too, since it releases no session-level lock, and the handler may have committed before.
-        let ending = if commits { "commit" } else { "rollback" };
-        let reset = self.reset.as_ref().map(|reset| format!("{ending}; begin; {reset}"));
-        let end = self.lent.with_dependent_mut(|_, tx| {
-            let tx = tx.take();
-            async move {
-                match (tx, reset) {
-                    (None, _) => Ok(()),
-                    (Some(mut tx), Some(reset)) => {
-                        sqlx::raw_sql(AssertSqlSafe(reset)).execute(&mut *tx).await?;
-                        tx.commit().await
-                    }
-                    (Some(tx), None) if commits => tx.commit().await,
-                    (Some(tx), None) => tx.rollback().await,
-                }
+    /// Returns the connection after its job has committed, if the caller `keeps_open` the transaction that has begun since.
+    /// Otherwise it ends that, and gives the connection back to its pool, or closes it if the session may not be clean.
+    pub(super) async fn after_commit(mut self, keeps_open: bool) -> Option<Self> {
+        if keeps_open && !self.is_altered {
+            return Some(self);
+        }
+        let end = async {
+            if self.is_altered {
+                self.settings.restore(self.lent.tx()).await?;
             }
-            .boxed()
-        });
-        end.await
+            self.lent.commit().await
+        };
+        if !matches!(within(ANSWER_TIME, end).await, Ok(Ok(()))) {
+            self.close();
+        }
+        None
+    }
+
+    pub(crate) async fn roll_back(&mut self) -> sqlx::Result<()> {
+        let Some(reset) = &self.reset else { return self.lent.roll_back().await };
+        // A rollback needs the reset too, since it releases no session-level lock, and the handler may have committed before.
+        let message =
+            sqlx::raw_sql(AssertSqlSafe(format!("-- session::roll_back\nrollback; begin; {reset}")));
+        message.execute(self.lent.tx()).fault_point("session::roll_back").await?;
+        self.lent.commit().await
     }
 
     /// Closes the connection without telling the server, which may be busy or gone.
@@ -180,26 +197,26 @@ fn kept_settings() -> String {
 }
 
 /// Reads the start time of the new transaction from the result of a query that selects [`NEXT_START`] first.
-pub(super) fn next_start(rows: &[PgRow]) -> Option<DateTime<Utc>> {
+fn next_start(rows: &[PgRow]) -> Option<DateTime<Utc>> {
     rows.first()?.try_get("next_start").ok()
 }
 
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Settings {
+#[derive(PartialEq, Eq)]
+struct Settings {
     role: String,
     search_path: String,
 }
 
 impl Settings {
-    pub(crate) const SHOW: &str = "show role; show search_path;";
+    const SHOW: &str = "show role; show search_path";
 
-    /// Reads the rows of [`Self::SHOW`].
-    pub(crate) fn read(rows: &[PgRow]) -> sqlx::Result<Self> {
-        let [role, search_path] = rows else { return Err(sqlx::Error::RowNotFound) };
-        Ok(Self { role: role.try_get(0)?, search_path: search_path.try_get(0)? })
+    /// Reads the rows of a message that ends with [`Self::SHOW`].
+    fn read(rows: &[PgRow]) -> Option<Self> {
+        let [role, search_path] = rows.last_chunk()?;
+        Some(Self { role: role.try_get(0).ok()?, search_path: search_path.try_get(0).ok()? })
     }
 
-    /// Restores the settings for the whole session, in case `apply` has changed them without `LOCAL`.
+    /// Restores the settings after `apply` has changed them without `LOCAL`.
     async fn restore(&self, tx: &mut PgConnection) -> sqlx::Result<()> {
         sqlx::query!(
             r#"

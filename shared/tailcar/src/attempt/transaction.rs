@@ -1,27 +1,29 @@
 //! The transaction that commits a handler's rows together with the completion of its job. Several jobs can share one.
 //!
-//! A transaction begins with a savepoint, runs the handler's `apply` for each job, completes the jobs, and commits. If a claim
-//! was lost meanwhile, it rolls back, so that a job's rows are never written twice. The caller, which is a worker or a Lambda
+//! A transaction begins with a savepoint, runs the handler's `apply` for each job, completes the jobs, and commits (see `commit`). If a
+//! claim was lost meanwhile, it rolls back, so that a job's rows are never written twice. The caller, which is a worker or a Lambda
 //! consumer, provides the connection (see `session`), and decides whether a failed transaction is tried again.
 
+use std::future::pending;
 use std::time::{Duration, Instant};
 
+use chrono::{DateTime, Utc};
 use sqlx::{AssertSqlSafe, Connection, PgConnection};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use super::finish::{self, complete_with_outputs};
+use super::commit::{self, END_APPLY, Uncommitted};
 use super::host::Host;
-use super::own_commit::{has_ended, has_ended_before_stop};
-use super::session::{NEXT_START, Open, Settings, next_start};
+use super::own_commit::{BUSY_TIME, has_ended, has_ended_before_stop};
+use super::session::Open;
 use super::{Ready, Unfinished};
-use crate::Error;
+use crate::database::backend::Backend;
 use crate::database::watchdog::{silence, within};
 use crate::fault::FaultPoint;
 use crate::handler::Failure;
 use crate::handler::FinishMode;
 use crate::job::WindowRef;
-use crate::job::error::{Obstacle, is_locked};
+use crate::job::error::Obstacle;
 use crate::job::window::{self, WindowState};
 use crate::process::telemetry::Chain;
 
@@ -75,12 +77,9 @@ impl Aborted {
         }
     }
 
-    /// Closes the connection if its state is unknown, or if its server may have become read-only, as after a failover.
-    /// Otherwise the connection goes back to the pool.
-    pub(crate) fn dispose_of(&self, open: Open) {
-        if !matches!(self, Self::Unfinished(unfinished) if unfinished.obstacle() != Some(Obstacle::Refusal)) {
-            open.close();
-        }
+    /// Whether the connection's state is unknown, or its server may have become read-only, as after a failover.
+    fn spoils_connection(&self) -> bool {
+        !matches!(self, Self::Unfinished(unfinished) if unfinished.obstacle() != Some(Obstacle::Refusal))
     }
 }
 
@@ -90,24 +89,22 @@ impl From<Unfinished> for Aborted {
     }
 }
 
-/// After a handler has failed, Tailcar normally rolls back to a savepoint, and concludes from a missing savepoint that the
-/// handler has itself ended the transaction. These are the cases in which that simple check does not work.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Interruption {
-    /// The database is a Citus cluster, and has lost its connection to another node. The savepoint is then gone on this node too,
-    /// although the handler has not ended the transaction.
-    LostNode,
-    /// The handler was stopped at its type's timeout, perhaps within a statement.
-    Timeout,
+pub(crate) struct Committed {
+    /// How many jobs were completed. A transaction that several jobs share leaves out the last ones if it takes too long.
+    pub jobs: usize,
+    /// The connection with its next transaction, if this one was [chained](Transaction::chained).
+    pub next: Option<Open>,
 }
 
 /// One try to apply and complete a job, or several jobs that share the transaction.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(crate) struct Transaction<'a, 'd> {
     jobs: Vec<&'a Ready<'d>>,
     settings: &'a str,
     /// The index in `jobs` of the last job whose `apply` has begun.
     last: usize,
-    interruption: Option<Interruption>,
+    /// Whether the handler was stopped at its type's timeout, perhaps within a statement.
+    has_timed_out: bool,
     /// Whether the savepoint from the start of the transaction should still exist, so that its absence means that a handler has
     /// ended the transaction. Tailcar releases the savepoint itself after the last `apply`.
     expects_savepoint: bool,
@@ -125,7 +122,7 @@ impl<'a, 'd> Transaction<'a, 'd> {
             jobs,
             settings: "",
             last: 0,
-            interruption: None,
+            has_timed_out: false,
             expects_savepoint: true,
             is_chained: false,
         }
@@ -143,37 +140,49 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Self { names_its_claim: true, ..self }
     }
 
-    /// If `is_chained`, a single round trip completes the job and commits. On a connection of Tailcar's own, it also begins a
-    /// transaction of the same kind for the next job. It works only for a transaction with one job.
+    /// If `is_chained`, the caller gets the connection back in another transaction, which saves a round trip. On a connection of
+    /// Tailcar's own, that is one of the same kind for the next job. Otherwise it is empty, and ends when the connection is dropped.
     pub(crate) fn chained(self, is_chained: bool) -> Self {
-        debug_assert!(!self.is_shared());
         Self { is_chained, ..self }
-    }
-
-    pub(crate) fn is_chained(&self) -> bool {
-        self.is_chained
     }
 
     pub(crate) fn beginning(&self) -> String {
         self.beginning_with(&self.preamble())
     }
 
-    /// Runs each job's `apply`, completes the jobs and commits. Returns how many jobs were completed, since a transaction that
-    /// several jobs share leaves out the last ones if it takes too long. A handler that still runs after `limit` is stopped.
+    /// Runs each job's `apply`, completes the jobs and commits. A handler that still runs after `limit` is stopped.
     pub(crate) async fn run(
         mut self,
+        mut open: Open,
+        limit: Duration,
+        host: &dyn Host,
+    ) -> Result<Committed, Aborted> {
+        match self.try_to_commit(&mut open, limit, host).await {
+            Ok(()) => Ok(Committed { jobs: self.last + 1, next: open.after_commit(self.is_chained).await }),
+            Err(aborted) => {
+                if aborted.spoils_connection() {
+                    open.close();
+                }
+                Err(aborted)
+            }
+        }
+    }
+
+    async fn try_to_commit(
+        &mut self,
         open: &mut Open,
         limit: Duration,
         host: &dyn Host,
-    ) -> Result<usize, Aborted> {
+    ) -> Result<(), Aborted> {
+        let began = Instant::now();
         self.signal_after(limit.min(self.jobs[0].time_to_apply()));
-        let applied = host.guard(timeout(limit, self.apply(open.tx()))).await;
+        let applied = host.guard(timeout(limit, self.apply(open))).await;
         self.signal_after(Duration::MAX);
         let stopped = match applied {
-            Ok(Ok(Err(timed_out))) if self.interruption == Some(Interruption::Timeout) => {
-                Aborted::Stopped(timed_out)
+            Ok(Ok(Err(Uncommitted::InApply(timed_out)))) if self.has_timed_out => Aborted::Stopped(timed_out),
+            Ok(Ok(applied)) => {
+                return self.end_watched(open, applied, limit.saturating_sub(began.elapsed()), host).await;
             }
-            Ok(Ok(applied)) => return self.end_watched(open, applied, host).await,
             Ok(Err(_)) => Aborted::TimedOut,
             Err(Unfinished::BackendGone) => return Err(Aborted::Stopped(read_fatal_error(open.tx()).await)),
             Err(Unfinished::Lost) => return Err(Aborted::Stopped(Unfinished::Lost)),
@@ -184,17 +193,24 @@ impl<'a, 'd> Transaction<'a, 'd> {
     }
 
     /// Commits or rolls back, and gives up if the server has gone. A commit may rightly wait long for a synchronous standby, so
-    /// it has a timeout only in Lambda, where the invocation has a deadline.
+    /// it has a timeout only in Lambda, where the invocation has a deadline. Deferred triggers get only the time that is `left`.
     async fn end_watched(
         &self,
         open: &mut Open,
-        applied: Result<Settings, Unfinished>,
+        applied: Result<(), Uncommitted>,
+        left: Duration,
         host: &dyn Host,
-    ) -> Result<usize, Aborted> {
+    ) -> Result<(), Aborted> {
         let (watchdog, limit) = (host.statements().watchdog, host.deadline().remaining().max(ENDING_TIME));
-        match within(limit, Box::pin(watchdog.watch(Box::pin(self.end(open, applied))))).await {
-            Ok(Ok(ended)) => ended,
-            _ => Err(Aborted::Stopped(Unfinished::blocked(silence()))),
+        let runs_triggers = applied.is_ok() && !self.is_shared();
+        let slow_triggers = stop_slow_triggers(open.backend, open.server_start, left, host);
+        tokio::select! {
+            biased;
+            ended = within(limit, Box::pin(watchdog.watch(Box::pin(self.end(open, applied))))) => match ended {
+                Ok(Ok(ended)) => ended,
+                _ => Err(Aborted::Stopped(Unfinished::blocked(silence()))),
+            },
+            stopped = Box::pin(slow_triggers), if runs_triggers => Err(stopped),
         }
     }
 
@@ -207,24 +223,35 @@ impl<'a, 'd> Transaction<'a, 'd> {
     }
 
     /// Commits or rolls back.
-    async fn end(&self, open: &mut Open, applied: Result<Settings, Unfinished>) -> Result<usize, Aborted> {
+    async fn end(&self, open: &mut Open, applied: Result<(), Uncommitted>) -> Result<(), Aborted> {
         let committed = match applied {
-            Ok(left) => self.commit(open, &left).await.map_err(Aborted::from),
-            Err(unfinished) if self.interruption == Some(Interruption::LostNode) => Err(unfinished.into()),
-            Err(unfinished) => Err(match has_ended(open.tx()).await {
+            Ok(()) => self.commit(open).await,
+            failed => failed,
+        };
+        let aborted = match committed {
+            Ok(()) => return Ok(()),
+            Err(Uncommitted::AfterApply(unfinished)) => unfinished.into(),
+            Err(Uncommitted::InApply(unfinished)) => match has_ended(open.tx()).await {
                 Ok(true) => Aborted::EndedBy(self.last),
                 Ok(false) => unfinished.of_other_connection().into(),
                 Err(_) => unfinished.into(),
-            }),
+            },
         };
         // The rollback is sent explicitly. sqlx rolls a dropped transaction back only in the background, and Lambda may freeze
         // the process before that. The transaction would then keep its locks.
-        if committed.is_err()
-            && let Err(error) = open.roll_back().await
-        {
+        if let Err(error) = open.roll_back().await {
             warn!(error = %Chain(&error), "failed to confirm the rollback");
         }
-        committed.map(|()| self.last + 1)
+        Err(aborted)
+    }
+
+    async fn commit(&self, open: &mut Open) -> Result<(), Uncommitted> {
+        let next = self.is_chained.then(|| self.beginning_with(""));
+        if let [only] = self.jobs[..] {
+            return commit::alone(open, &only.attempt.claim, next.as_deref()).await;
+        }
+        let claims: Vec<_> = self.jobs[..=self.last].iter().map(|ready| &ready.attempt.claim).collect();
+        commit::together(open, &claims, next.as_deref()).await.map_err(Uncommitted::AfterApply)
     }
 
     pub(crate) fn mode(&self) -> FinishMode {
@@ -251,9 +278,21 @@ impl<'a, 'd> Transaction<'a, 'd> {
         self.jobs.len() > 1
     }
 
-    /// Runs the handler's `apply` for each job, until all are applied or the transaction is older than [`AGE_MAX`]. Returns the
-    /// session's role and search path as the handlers have left them.
-    async fn apply(&mut self, tx: &mut PgConnection) -> Result<Settings, Unfinished> {
+    /// Runs the handlers' part of the transaction. For a single job, the end of that part is left to the message that commits.
+    async fn apply(&mut self, open: &mut Open) -> Result<(), Uncommitted> {
+        self.apply_each(open.tx()).await.map_err(Uncommitted::InApply)?;
+        if self.is_shared() {
+            let (end_apply, role) = (END_APPLY.concat(), open.own_role());
+            let applied = format!("-- transaction::applied\nclose tailcar_guard; {end_apply} {role}");
+            self.expects_savepoint = false;
+            let applied = sqlx::raw_sql(AssertSqlSafe(applied)).execute(open.tx());
+            applied.fault_point("transaction::applied").await.map_err(commit::of_end_apply)?;
+        }
+        Ok(())
+    }
+
+    /// Runs the handler's `apply` for each job, until all are applied or the transaction is older than [`AGE_MAX`].
+    async fn apply_each(&mut self, tx: &mut PgConnection) -> Result<(), Unfinished> {
         let began = Instant::now();
         loop {
             let ready = self.jobs[self.last];
@@ -261,10 +300,10 @@ impl<'a, 'd> Transaction<'a, 'd> {
                 lock_window(tx, window).await?;
             }
             let applied = timeout(ready.time_to_apply(), ready.apply(tx)).await;
-            self.interruption = applied.is_err().then_some(Interruption::Timeout);
+            self.has_timed_out = applied.is_err();
             applied.map_err(|_| ready.attempt.timed_out("apply"))??;
             if self.last + 1 == self.jobs.len() || began.elapsed() >= AGE_MAX {
-                break;
+                return Ok(());
             }
             // This statement uses a cursor that was declared at the start of the transaction, so it fails if the last handler has
             // ended the transaction. Without this check, the next job's statements would run outside any transaction, and commit
@@ -273,68 +312,27 @@ impl<'a, 'd> Transaction<'a, 'd> {
             still_open.execute(&mut *tx).fault_point("transaction::still_open").await?;
             self.last += 1;
         }
-        let unguard = if self.is_shared() { "close tailcar_guard;" } else { "" };
-        // `set constraints all immediate` runs the deferred triggers now, while the role and search path that the handler may
-        // have set still apply. Both are reset before the commit.
-        let applied = sqlx::raw_sql(AssertSqlSafe(format!(
-            "-- transaction::applied\nset constraints all immediate; {} {unguard} release tailcar_apply",
-            Settings::SHOW
-        )));
-        self.expects_savepoint = false;
-        let rows = applied.fetch_all(tx).fault_point("transaction::applied").await;
-        self.interruption = rows.as_ref().is_err_and(is_of_lost_node).then_some(Interruption::LostNode);
-        Ok(Settings::read(&rows?)?)
     }
+}
 
-    /// Completes the jobs and commits. `left` holds the role and search path as the handlers have left them, which are first
-    /// reset if they have changed.
-    async fn commit(&self, open: &mut Open, left: &Settings) -> Result<(), Unfinished> {
-        open.restore(left).await?;
-        if self.is_chained {
-            return self.commit_and_chain(open).await;
-        }
-        let claims: Vec<_> = self.jobs[..=self.last].iter().map(|ready| &ready.attempt.claim).collect();
-        match complete_with_outputs(open.tx(), &claims).await {
-            Ok(done) if done.len() < claims.len() => Err(Unfinished::Lost),
-            Ok(_) => Ok(open.commit_last().await?),
-            // In a shared transaction the error may be about any job, but each then runs again in its own.
-            Err(Error::Database(error)) if claims[0].output().is_some() => {
-                Err(finish::unfinished(claims[0], error))
-            }
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Completes the job, commits, and begins the next transaction, all in one round trip.
-    ///
-    /// PostgreSQL accepts no bind parameters in a query with several statements, so the values are written into the SQL. That is
-    /// safe, since they consist only of digits, letters and dashes. An output is the user's text, so it is written in hexadecimal.
-    async fn commit_and_chain(&self, open: &mut Open) -> Result<(), Unfinished> {
-        let claim = &self.jobs[0].attempt.claim;
-        let held = format!(
-            "'{}', '{}', {}",
-            claim.job_id(),
-            claim.claimed_by(),
-            claim.run_time().as_millis().unwrap_or(0)
-        );
-        let completion = match claim.output().get() {
-            None => format!("tailcar_complete_or_fail({held})"),
-            Some(output) => format!(
-                "tailcar_complete_with({held}, pg_catalog.convert_from(pg_catalog.decode('{}', 'hex'), 'UTF8')::jsonb)",
-                hex::encode(output.json())
-            ),
-        };
-        let ending =
-            format!("-- transaction::chain\nselect tailcar_outbox.{completion}, {NEXT_START}; commit");
-        let message = open.chain(&ending, &self.beginning_with(""));
-        match message.fetch_all(open.tx()).fault_point("transaction::chain").await {
-            Err(error) if is_locked(&error) => Err(Unfinished::blocked(error)),
-            Err(error) => Err(finish::unfinished(claim, error)),
-            Ok(rows) => {
-                open.server_start = next_start(&rows);
-                Ok(())
-            }
-        }
+/// Resolves if the attempt has to stop, or has no time `left`, while `backend` still runs the message that should commit it. The job's
+/// deferred triggers are then taken to hang. A commit that waits for a standby is left alone.
+///
+/// The server goes on with the message even after its connection is closed. So either it commits the job, or the caller ends the claim
+/// first, and the completion fails.
+async fn stop_slow_triggers(
+    backend: Backend,
+    start: Option<DateTime<Utc>>,
+    left: Duration,
+    host: &dyn Host,
+) -> Aborted {
+    sleep(BUSY_TIME).await;
+    let stopped = host.guard(sleep(left.saturating_sub(BUSY_TIME))).await;
+    match host.statements().watchdog.probe(async |db| backend.committing(db).await).await {
+        // The handler has ended the transaction that began at `start`, and the triggers are those of another.
+        Ok(Some(began)) if start.is_some_and(|start| start != began) => Aborted::EndedBy(0),
+        Ok(Some(_)) => stopped.map_or_else(Aborted::Stopped, |()| Aborted::TimedOut),
+        Ok(None) | Err(_) => pending().await,
     }
 }
 
@@ -345,13 +343,6 @@ async fn read_fatal_error(tx: &mut PgConnection) -> Unfinished {
         Ok(Err(error)) => Unfinished::Failed("apply", Failure::transient(error)),
         _ => Unfinished::BackendGone,
     }
-}
-
-/// Whether `error` may mean that a Citus cluster has lost its connection to another node. Citus reports that as an internal error
-/// (`XX000`) or a connection failure (`08006`).
-fn is_of_lost_node(error: &sqlx::Error) -> bool {
-    let code = error.as_database_error().and_then(sqlx::error::DatabaseError::code);
-    matches!(code.as_deref(), Some("XX000" | "08006"))
 }
 
 /// Locks the row of the job's *window*, which is the time span of a dataset that the job works on. A window's generation rises

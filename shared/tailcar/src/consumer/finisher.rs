@@ -326,7 +326,7 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         transaction: Transaction<'_, 'd>,
         limit: Duration,
     ) -> Result<usize, Aborted> {
-        let mut open = match (self.deadline.remaining(), begun.take()) {
+        let open = match (self.deadline.remaining(), begun.take()) {
             (Duration::ZERO, begun) => {
                 begun.into_iter().for_each(Open::close);
                 return Err(too_late().into());
@@ -340,14 +340,9 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
                     .map_err(Unfinished::blocked)?
             }
         };
-        let is_chained = transaction.is_chained();
-        let done = transaction.run(&mut open, limit.min(self.deadline.remaining()), self.host).await;
-        match &done {
-            Ok(_) if is_chained => *begun = Some(open),
-            Ok(_) => {}
-            Err(aborted) => aborted.dispose_of(open),
-        }
-        done
+        let committed = transaction.run(open, limit.min(self.deadline.remaining()), self.host).await?;
+        *begun = committed.next;
+        Ok(committed.jobs)
     }
 
     fn count_fallback(&self, jobs: usize) {

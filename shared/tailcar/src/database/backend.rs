@@ -42,6 +42,25 @@ impl Backend {
         Ok(backends)
     }
 
+    /// If this backend is working on the message that commits a job, returns when its present transaction began. Waiting for a
+    /// synchronous standby does not count as work.
+    pub async fn committing(self, connection: &mut PgConnection) -> sqlx::Result<Option<DateTime<Utc>>> {
+        sqlx::query_scalar!(
+            r#"
+            -- backend::committing
+            select max(xact_start)
+              from pg_stat_get_activity($1)
+             where (extract(epoch from pg_postmaster_start_time()) * 1000)::bigint = $2
+               and state = 'active' and starts_with(query, '-- commit::send') and wait_event is distinct from 'SyncRep'
+            "#,
+            self.pid,
+            self.server_started_ms,
+        )
+        .fetch_one(connection)
+        .fault_point("backend::committing")
+        .await
+    }
+
     /// Whether this PostgreSQL backend is no longer in the transaction that began at `start`, or is running SQL that contains a
     /// `commit`.
     ///

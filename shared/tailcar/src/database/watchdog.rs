@@ -115,8 +115,9 @@ impl Watchdog {
 /// response is overdue.
 ///
 /// A pooler hides which backend has our statement, so it is recognised by its locks. A statement holds or awaits a lock on each
-/// table that it uses until its commit has ended, and some of ours first wait for an advisory lock. If another stalled statement
-/// is mistaken for ours, that only prolongs the wait until the stall is over.
+/// table that it uses until its commit has ended, and some of ours first wait for an advisory lock. The message that commits a
+/// job has no such lock while it runs the handler's deferred triggers, so it is recognised by its text. If another stalled statement is
+/// mistaken for ours, that only prolongs the wait until the stall is over.
 async fn is_running(db: &mut PgConnection, began: Instant, silent_since: Instant) -> sqlx::Result<bool> {
     sqlx::query_scalar!(
         r#"
@@ -127,6 +128,7 @@ async fn is_running(db: &mut PgConnection, began: Instant, silent_since: Instant
                         where datname = current_database() and state = 'active'
                           and statement_timestamp() - query_start between $1 and $2
                           and (locktype = 'advisory' and not granted
+                               or starts_with(query, '-- commit::send')
                                or relnamespace in (select pronamespace from pg_catalog.pg_proc
                                                     where proname = 'tailcar_insert_jobs'))) as "is_running!"
         "#,

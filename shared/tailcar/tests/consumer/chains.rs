@@ -13,7 +13,7 @@ use crate::consumer::statements::{OWN, WRITE, consume, create_effects, effects, 
 const DONE: &str = "SUCCEEDED 1";
 
 #[testkit::test(OwnSchema)]
-async fn job_of_one_statement_adds_three_round_trips_to_its_batch(db: PgPool) {
+async fn job_of_one_statement_adds_two_round_trips_to_its_batch(db: PgPool) {
     create_effects(&db).await;
     let network = Network::before(&db.connect_options()).await;
     let consumer = pool::lazy(network.options.clone(), 1);
@@ -28,7 +28,7 @@ async fn job_of_one_statement_adds_three_round_trips_to_its_batch(db: PgPool) {
 
     // How often the pool checks its connection depends on timing.
     let added = trips(12).await - trips(2).await;
-    assert!(added.abs_diff(3 * 10) < 5, "{added}");
+    assert!(added.abs_diff(2 * 10) < 5, "{added}");
 }
 
 #[testkit::test(OwnSchema)]

@@ -1,5 +1,7 @@
 //! What a job writes does not depend on the other jobs of its batch.
 
+use std::time::Duration;
+
 use fastrand::Rng;
 use serde_json::Value;
 use sqlx::PgPool;
@@ -9,7 +11,7 @@ use testkit::HandlerKit;
 use testkit::number::whole;
 
 use crate::consumer::statements::{
-    OWN, SHARED, Statements, WRITE, create_effects, effects, enqueue, execute, outcomes, run,
+    OWN, SHARED, Statements, WRITE, create_effects, effects, enqueue, execute, outcomes, run, run_within,
 };
 
 /// A ledger with row-level security. Each posting must balance, which a deferred trigger checks and records.
@@ -52,6 +54,26 @@ async fn deferred_trigger_runs_with_the_tenant_role_and_search_path_of_its_own_j
     let audit = "select distinct concat_ws(' ', posting, tenant, who) from ledger.audit order by 1";
     let audit: Vec<String> = sqlx::query_scalar(audit).fetch_all(&db).await.unwrap();
     assert_eq!(audit, ["1 1 pg_monitor", "3 3 pg_monitor"]);
+}
+
+#[testkit::test(OwnSchema)]
+async fn deferred_trigger_that_hangs_is_stopped_at_the_deadline_and_its_rows_never_commit(db: PgPool) {
+    create_effects(&db).await;
+    let hang = "create function hang() returns trigger language plpgsql
+                    as $$ begin perform pg_advisory_xact_lock_shared(1); return null; end $$;
+                create constraint trigger hang after insert on effect initially deferred for each row execute function hang()";
+    execute(&db, hang).await;
+    for (first, end) in [("", "RETRY 1"), ("commit; begin;", "TRANSACTION_ENDED 1")] {
+        let mut gate = db.begin().await.unwrap();
+        sqlx::query("select pg_advisory_xact_lock(1)").execute(&mut *gate).await.unwrap();
+
+        let ends = run_within(&db, OWN, &[&format!("{first} {WRITE}")], Duration::from_secs(4)).await;
+
+        gate.commit().await.unwrap();
+        // This waits for the end of the job's transaction.
+        execute(&db, "begin; lock effect; commit").await;
+        assert_eq!((ends, effects(&db).await), (vec![end.to_owned()], vec![]));
+    }
 }
 
 #[testkit::test(OwnSchema)]

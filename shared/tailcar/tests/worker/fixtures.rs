@@ -201,3 +201,17 @@ pub async fn until_three_leases_have_passed(db: &PgPool) {
     )
     .await;
 }
+
+/// Creates the table `effect`, each of whose rows makes a deferred trigger sleep for `seconds`.
+pub async fn create_effect_with_slow_trigger(db: &PgPool, seconds: u32) {
+    let create = format!(
+        "create table effect ();
+         create function slow() returns trigger language plpgsql as $$ begin perform pg_sleep({seconds}); return null; end $$;
+         create constraint trigger slow after insert on effect initially deferred for each row execute function slow()"
+    );
+    execute(db, &create).await;
+}
+
+pub async fn write_effect(tx: &mut sqlx::PgConnection, _: Job<Call>) -> sqlx::Result<()> {
+    sqlx::query("insert into effect default values").execute(tx).await.map(drop)
+}

@@ -87,6 +87,26 @@ mod needs_session {
     }
 
     #[testkit::test(OwnSchema)]
+    async fn worker_gives_the_services_pool_its_role_and_search_path_back(db: PgPool) {
+        execute(&db, "create table seen (who text default current_user || current_setting('search_path'))")
+            .await;
+        let (pool, look) = (pool(&db, 3), "insert into seen default values");
+        execute(&pool, look).await;
+        add(&db, Call {}, JOBS).await;
+        let stray = async move |tx: &mut PgConnection, _: Job<Call>| {
+            let stray = format!("{look}; set search_path = nowhere; set role pg_monitor");
+            sqlx::raw_sql(AssertSqlSafe(stray)).execute(tx).await.map(drop)
+        };
+        let worker = Running::spawn(Worker::new(pool, move || Pipeline::new().transaction(stray)));
+
+        until_true(&db, ALL_DONE).await;
+
+        worker.stop().await;
+        assert_eq!(text(&db, "select count(distinct who) from seen").await, "1");
+        assert_eq!(text(&db, "select max(attempt_count) from jobs").await, "1");
+    }
+
+    #[testkit::test(OwnSchema)]
     async fn consumer_runs_the_hooks_of_the_services_pool_between_jobs_and_keeps_its_settings(db: PgPool) {
         execute(&db, SEEN).await;
         add(&db, Call {}, JOBS).await;

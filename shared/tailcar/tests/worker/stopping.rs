@@ -67,6 +67,26 @@ async fn statement_of_a_job_that_is_cancelled_or_given_back_ends_too(db: PgPool)
 }
 
 #[testkit::test(OwnSchema)]
+async fn deferred_trigger_of_a_job_that_is_cancelled_or_given_back_ends_too(db: PgPool) {
+    create_effect_with_slow_trigger(&db, 600).await;
+    add(&db, Call {}, 2).await;
+    let worker = Worker::new(pool(&db, 4), || Pipeline::new().transaction(write_effect));
+    let worker = Running::spawn(worker.grace(Duration::ZERO));
+    until_true(&db, &sleepers(2)).await;
+
+    execute(&db, "select tailcar_outbox.tailcar_cancel_job(min(job_id)) from job").await;
+    until_true(&db, &sleepers(1)).await;
+    worker.stop().await;
+
+    until_true(&db, &sleepers(0)).await;
+    assert_eq!(
+        text(&db, "select status || attempt_count from jobs where finished_at is null").await,
+        "RETRY0"
+    );
+    assert_eq!(text(&db, "select count(*) from effect").await, "0");
+}
+
+#[testkit::test(OwnSchema)]
 async fn call_that_is_stopped_never_starts_again_if_it_has_one_attempt(db: PgPool) {
     add(&db, Once {}, 1).await;
     add(&db, Call {}, 1).await;

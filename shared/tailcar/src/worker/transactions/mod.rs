@@ -102,11 +102,11 @@ impl Transactions {
 
 async fn run(transaction: Transaction<'_, '_>, hold: &Hold) -> Result<(), Aborted> {
     let limit = hold.before_transaction(transaction.mode()).await?;
-    let mut open = Box::pin(begin(&transaction, hold)).await.map_err(Unfinished::blocked)?;
+    let open = Box::pin(begin(&transaction, hold)).await.map_err(Unfinished::blocked)?;
     hold.watch(Some(open.backend));
-    let done = transaction.run(&mut open, limit, hold).await;
+    let done = transaction.run(open, limit, hold).await;
     hold.watch(None);
-    done.inspect_err(|aborted| aborted.dispose_of(open)).map(drop)
+    done.map(drop)
 }
 
 async fn begin(transaction: &Transaction<'_, '_>, hold: &Hold) -> sqlx::Result<Open> {

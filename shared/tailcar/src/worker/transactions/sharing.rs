@@ -84,10 +84,9 @@ impl Transactions {
         let [Member { hold, .. }, _, ..] = &members[..] else { return };
         let transaction =
             Transaction::of(members.iter().map(|member| &*member.ready)).with_settings(hold.settings());
-        let Ok(mut open) = super::begin(&transaction, hold).await else { return };
-        let done = transaction.run(&mut open, SHARED_TIME_MAX, &**hold).await;
-        match done.inspect_err(|aborted| aborted.dispose_of(open)) {
-            Ok(done) => members.drain(..done).for_each(|member| drop(member.reply.send(Ok(())))),
+        let Ok(open) = super::begin(&transaction, hold).await else { return };
+        match transaction.chained(true).run(open, SHARED_TIME_MAX, &**hold).await {
+            Ok(done) => members.drain(..done.jobs).for_each(|member| drop(member.reply.send(Ok(())))),
             // The handler of the job at `position` has itself committed or rolled back the transaction. That job's rows may be
             // committed, so it gets an error instead of a second try.
             Err(Aborted::EndedBy(position)) => {

@@ -44,7 +44,7 @@ async fn consume_through_silence(db: &PgPool, network: &Network) {
 fn consumer_recovers_from_silence_at_each_round_trip() {
     let recovered = silence_each_round_trip(consume_through_silence);
 
-    for name in ["login", "transaction::chain", "ping after give_back::give_back"] {
+    for name in ["login", "commit::send", "ping after give_back::give_back"] {
         assert!(recovered.contains(name), "{name}");
     }
 }

@@ -111,8 +111,7 @@ async fn work_through_silence(db: &PgPool, network: &Network) {
 fn worker_recovers_from_silence_at_each_round_trip() {
     let recovered = silence_each_round_trip(work_through_silence);
 
-    for name in
-        ["login", "migrate::applied", "leases::renew", "ping after heartbeat::write", "transaction::chain"]
+    for name in ["login", "migrate::applied", "leases::renew", "ping after heartbeat::write", "commit::send"]
     {
         assert!(recovered.contains(name), "{name}");
     }

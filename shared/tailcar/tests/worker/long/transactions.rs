@@ -62,16 +62,16 @@ async fn add_many(db: &PgPool, job_type: &str, jobs: u32, key: &str) {
 }
 
 #[testkit::test(OwnSchema)]
-async fn backlog_takes_eleven_round_trips_a_row_at_most_and_the_pool_gets_its_connections_back(db: PgPool) {
+async fn backlog_takes_ten_round_trips_a_row_at_most_and_the_pool_gets_its_connections_back(db: PgPool) {
     let (network, pool) = behind_network(&db).await;
     let worker = start(&db, pool.clone()).await;
 
     add_many(&db, "own", 300, "null").await;
     until_true(&db, ALL_DONE).await;
 
-    // Seven belong to the job's transaction, and the worker's own statements serve many jobs each.
+    // Six belong to the job's transaction, and the worker's own statements serve many jobs each.
     let round_trips = network.round_trips();
-    assert!(round_trips <= 11 * 300, "{round_trips}");
+    assert!(round_trips <= 10 * 300, "{round_trips}");
     until(async || pool.num_idle() == pool.size() as usize).await;
     until_true(&db, "select count(*) = 0 from pg_stat_activity where datname = current_database() and state ~ 'in transaction'").await;
     worker.stop().await;
@@ -211,4 +211,16 @@ async fn claim_of_an_only_attempt_waits_for_the_disk_and_weakens_no_setting(db: 
         assert_eq!(at_commit, expected);
         tx.rollback().await.unwrap();
     }
+}
+
+#[testkit::test(OwnSchema)]
+async fn deferred_trigger_that_outlasts_the_watchdogs_patience_is_not_taken_for_silence(db: PgPool) {
+    create_effect_with_slow_trigger(&db, 13).await;
+    add(&db, Call {}, 1).await;
+
+    let worker = Running::spawn(Worker::new(pool(&db, 4), || Pipeline::new().transaction(write_effect)));
+
+    until_true(&db, "select status in ('SUCCEEDED', 'RETRY') from jobs").await;
+    worker.stop().await;
+    assert_eq!(text(&db, "select status || attempt_count from jobs").await, "SUCCEEDED1");
 }
