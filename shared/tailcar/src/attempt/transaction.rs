@@ -36,6 +36,8 @@ const AGE_MAX: Duration = Duration::from_secs(1);
 
 /// The shortest timeout for a commit or a rollback. It applies even if the Lambda invocation's deadline is nearer.
 const ENDING_TIME: Duration = Duration::from_secs(30);
+/// A handler that returns just in time for its type's timeout still gets this long for the commit, since the server may be busy.
+const COMMIT_TIME_MIN: Duration = Duration::from_secs(1);
 /// How long to wait for the last error on a connection whose PostgreSQL server process has ended. The wait can be short: if the
 /// process sent an error, it did so long before the worker noticed that the process was gone.
 const FATAL_ERROR_TIME: Duration = Duration::from_secs(1);
@@ -134,8 +136,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
     }
 
     /// Makes the transaction store the claim's token in the setting `tailcar.claim`. The database then recognises the job's own
-    /// handler, and refuses to let it cancel that job. This is not the default, since a `SET` makes RDS Proxy pin the connection,
-    /// which it can then no longer share between clients. A job that gets no second try always does it.
+    /// handler, and refuses to let it cancel that job. This is not the default, since a chained transaction begins before its job
+    /// is known. A job that gets no second try always does it.
     pub(crate) fn naming_its_claim(self) -> Self {
         Self { names_its_claim: true, ..self }
     }
@@ -181,7 +183,13 @@ impl<'a, 'd> Transaction<'a, 'd> {
         let stopped = match applied {
             Ok(Ok(Err(Uncommitted::InApply(timed_out)))) if self.has_timed_out => Aborted::Stopped(timed_out),
             Ok(Ok(applied)) => {
-                return self.end_watched(open, applied, limit.saturating_sub(began.elapsed()), host).await;
+                let slow_triggers =
+                    self.stop_slow_triggers(open.backend, open.server_start, began, limit, host);
+                return tokio::select! {
+                    biased;
+                    ended = self.end_watched(open, applied, host) => ended,
+                    stopped = Box::pin(slow_triggers), if !self.is_shared() => Err(stopped),
+                };
             }
             Ok(Err(_)) => Aborted::TimedOut,
             Err(Unfinished::BackendGone) => return Err(Aborted::Stopped(read_fatal_error(open.tx()).await)),
@@ -193,24 +201,46 @@ impl<'a, 'd> Transaction<'a, 'd> {
     }
 
     /// Commits or rolls back, and gives up if the server has gone. A commit may rightly wait long for a synchronous standby, so
-    /// it has a timeout only in Lambda, where the invocation has a deadline. Deferred triggers get only the time that is `left`.
+    /// it has a timeout only in Lambda, where the invocation has a deadline.
     async fn end_watched(
         &self,
         open: &mut Open,
         applied: Result<(), Uncommitted>,
-        left: Duration,
         host: &dyn Host,
     ) -> Result<(), Aborted> {
         let (watchdog, limit) = (host.statements().watchdog, host.deadline().remaining().max(ENDING_TIME));
-        let runs_triggers = applied.is_ok() && !self.is_shared();
-        let slow_triggers = stop_slow_triggers(open.backend, open.server_start, left, host);
-        tokio::select! {
-            biased;
-            ended = within(limit, Box::pin(watchdog.watch(Box::pin(self.end(open, applied))))) => match ended {
-                Ok(Ok(ended)) => ended,
-                _ => Err(Aborted::Stopped(Unfinished::blocked(silence()))),
-            },
-            stopped = Box::pin(slow_triggers), if runs_triggers => Err(stopped),
+        match within(limit, Box::pin(watchdog.watch(Box::pin(self.end(open, applied))))).await {
+            Ok(Ok(ended)) => ended,
+            _ => Err(Aborted::Stopped(Unfinished::blocked(silence()))),
+        }
+    }
+
+    /// Resolves if a single job has to stop while `backend` still works on the message that should commit it. Its deferred triggers
+    /// are then taken to hang. They share `limit` and the type's timeout with the handler, which `began` in the transaction of `start`.
+    ///
+    /// The server may go on with the message even after its connection is closed. So either it commits the job, or the caller ends the
+    /// claim first, and the completion fails.
+    async fn stop_slow_triggers(
+        &self,
+        backend: Backend,
+        start: Option<DateTime<Utc>>,
+        began: Instant,
+        limit: Duration,
+        host: &dyn Host,
+    ) -> Aborted {
+        let attempt = &self.jobs[0].attempt;
+        let type_limit = self.jobs[0].time_to_apply().max(began.elapsed() + COMMIT_TIME_MIN);
+        sleep(BUSY_TIME).await;
+        let stopped = match host.guard(sleep(limit.min(type_limit).saturating_sub(began.elapsed()))).await {
+            Ok(()) if type_limit < limit => Aborted::Stopped(attempt.timed_out("apply")),
+            Ok(()) => Aborted::TimedOut,
+            Err(interruption) => Aborted::Stopped(interruption),
+        };
+        match host.statements().watchdog.probe(async |db| backend.committing(db).await).await {
+            // The handler has ended its transaction, and the triggers are those of another.
+            Ok(Some(since)) if start.is_some_and(|start| start != since) => Aborted::EndedBy(0),
+            Ok(Some(_)) => stopped,
+            Ok(None) | Err(_) => pending().await,
         }
     }
 
@@ -312,27 +342,6 @@ impl<'a, 'd> Transaction<'a, 'd> {
             still_open.execute(&mut *tx).fault_point("transaction::still_open").await?;
             self.last += 1;
         }
-    }
-}
-
-/// Resolves if the attempt has to stop, or has no time `left`, while `backend` still runs the message that should commit it. The job's
-/// deferred triggers are then taken to hang. A commit that waits for a standby is left alone.
-///
-/// The server goes on with the message even after its connection is closed. So either it commits the job, or the caller ends the claim
-/// first, and the completion fails.
-async fn stop_slow_triggers(
-    backend: Backend,
-    start: Option<DateTime<Utc>>,
-    left: Duration,
-    host: &dyn Host,
-) -> Aborted {
-    sleep(BUSY_TIME).await;
-    let stopped = host.guard(sleep(left.saturating_sub(BUSY_TIME))).await;
-    match host.statements().watchdog.probe(async |db| backend.committing(db).await).await {
-        // The handler has ended the transaction that began at `start`, and the triggers are those of another.
-        Ok(Some(began)) if start.is_some_and(|start| start != began) => Aborted::EndedBy(0),
-        Ok(Some(_)) => stopped.map_or_else(Aborted::Stopped, |()| Aborted::TimedOut),
-        Ok(None) | Err(_) => pending().await,
     }
 }
 

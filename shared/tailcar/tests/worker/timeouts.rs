@@ -55,6 +55,19 @@ async fn timeout_costs_an_attempt_stops_a_thread_and_keeps_no_rows_in_a_worker_o
 }
 
 #[testkit::test(OwnSchema)]
+async fn timeout_stops_a_deferred_trigger_too(db: PgPool) {
+    create_effect_with_slow_trigger(&db, 600).await;
+    add(&db, Call {}, 1).await;
+    let jobs = || Pipeline::new().transaction(write_effect).timeout("call", BRIEF);
+
+    let failed = until_true(&db, "select exists (select from job_failure)");
+    Worker::new(pool(&db, 4), jobs).grace(Duration::ZERO).run_until(failed).await.unwrap();
+
+    assert_eq!(text(&db, "select distinct error from job_failure").await, ERROR);
+    assert_eq!(text(&db, "select count(*) from effect").await, "0");
+}
+
+#[testkit::test(OwnSchema)]
 async fn timeout_of_the_type_applies_unless_the_pipeline_overrides_it(db: PgPool) {
     #[derive(Clone, serde::Serialize, serde::Deserialize)]
     struct Brief {}
