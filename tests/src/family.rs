@@ -1,7 +1,7 @@
-//! Test jobs that run in steps and have parts.
+//! Test jobs that run in steps, have parts or return results.
 
 use serde::{Deserialize, Serialize};
-use sqlx::PgConnection;
+use sqlx::{PgConnection, PgPool};
 use tailcar::{Failed, Job, JobRequest, JobType, Payload, Returns, Step, Steps};
 
 use crate::subject::DESTINATION;
@@ -44,4 +44,24 @@ pub async fn run_step(tx: &mut PgConnection, job: Job<Long>) -> Result<Step<i32,
         tailcar::add_parts(tx, job.parent_id().ok_or("it is no part")?, [Long { adds_part: false }]).await?;
     }
     Ok(Step::Continue(step + 1))
+}
+
+/// A job whose handler has no transaction, and returns a result.
+#[derive(Serialize, Deserialize)]
+pub struct Question {}
+
+impl Payload for Question {
+    const TYPE: JobType = JobType::new("question").destination(DESTINATION).max_attempts(50);
+}
+
+impl Returns for Question {
+    type Output = i32;
+}
+
+pub async fn answer(calls: &PgPool, job: Job<Question>) -> Result<i32, Failed> {
+    sqlx::query("insert into subject_call (job_id) values ($1)")
+        .bind(job.id().as_str())
+        .execute(calls)
+        .await?;
+    Ok(1)
 }

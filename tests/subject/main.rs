@@ -11,6 +11,7 @@ mod worker;
 use handler::{External, Subject};
 use mail::Mail;
 use sqlx::migrate::Migrator;
+use system_tests::family;
 use system_tests::subject::{
     FAILED, FINISH_MODE, FOLLOW_UP, JOB_TYPE, MAIL, MAIL_PROVIDER, RECEIVED_QUEUE, Received, WATCHED,
     limited_if_asked,
@@ -42,7 +43,11 @@ fn pipeline() -> Pipeline {
     let mut pipeline = limited_if_asked(Pipeline::new())
         .migrations(&MIGRATIONS)
         .transaction(apply_message)
-        .transaction(system_tests::family::run_step)
+        .transaction(family::run_step)
+        .handler_from(async |start| {
+            let calls = start.connections(1);
+            Ok(tailcar::external(async move |job| family::answer(&calls, job).await))
+        })
         .receive::<Received>(RECEIVED_QUEUE)
         .on_failure(WATCHED.name, FAILED.name);
     for job_type in [FOLLOW_UP, WATCHED, FAILED] {

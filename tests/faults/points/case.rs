@@ -33,6 +33,8 @@ pub enum Case {
     ConsumerOfGroups,
     /// Parts that run in steps, add a part, and return results.
     ConsumerOfParts,
+    /// A job that has a result, but no transaction.
+    ConsumerOfResults,
     /// Jobs that die in their handler or at their claim, and get a failure job.
     ConsumerOfDeaths,
     /// Apart from other failures, whose messages are hidden only if they end before the pause begins.
@@ -70,7 +72,7 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 56] = [
+    pub const ALL: [Self; 57] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::ProducerOfParts,
@@ -95,6 +97,7 @@ impl Case {
         Self::ConsumerOutOfTime,
         Self::ConsumerOfGroups,
         Self::ConsumerOfParts,
+        Self::ConsumerOfResults,
         Self::ConsumerOfDeaths,
         Self::ConsumerPausing,
         Self::Starter,
@@ -137,6 +140,7 @@ impl Case {
             Self::CancellerOfParts => "points: producer, cancelling parts",
             Self::RelayReleasing => "points: relay, releasing a parent",
             Self::ConsumerOfParts => "points: consumer, steps and parts",
+            Self::ConsumerOfResults => "points: consumer, a result without rows",
             Self::Receiver => "points: receiver",
             Self::Publisher => "points: publisher",
             Self::Relay => "points: relay",
@@ -212,6 +216,7 @@ impl Case {
             | Self::ConsumerOutOfTime
             | Self::ConsumerOfGroups
             | Self::ConsumerOfParts
+            | Self::ConsumerOfResults
             | Self::ConsumerOfDeaths
             | Self::ConsumerPausing
             | Self::News
@@ -257,6 +262,7 @@ impl Case {
             | Self::ConsumerOutOfTime
             | Self::ConsumerOfGroups
             | Self::ConsumerOfParts
+            | Self::ConsumerOfResults
             | Self::ConsumerOfDeaths
             | Self::ConsumerPausing
             | Self::Starter

@@ -57,6 +57,7 @@ impl Subjects<'_> {
             Case::Consumer => self.send(functions, &BEHAVIOURS).await,
             Case::ConsumerChaining | Case::ConsumerSharing => self.send(functions, &["quick"; 3]).await,
             Case::ConsumerExternal => self.send(functions, &["quick", "quick", "finish-itself"]).await,
+            Case::ConsumerOfResults => self.send_question(functions).await,
             Case::ConsumerFallingBack => self.send(functions, &["apply-fails"; 2]).await,
             Case::ConsumerOfSuspects => {
                 self.commit(&["succeed", "fail-once"]).await?;
@@ -192,6 +193,11 @@ impl Subjects<'_> {
             Case::ConsumerOfParts => functions.relay().await.map(drop),
             _ => Ok(()),
         }
+    }
+
+    async fn send_question(&self, functions: &mut Functions<'_>) -> Result<()> {
+        JobRequest::from(family::Question {}).enqueue(&mut *self.world.db.acquire().await?).await?;
+        functions.relay().await.map(drop)
     }
 
     async fn send_to_a_busy_group(&self, functions: &mut Functions<'_>) -> Result<()> {
