@@ -37,6 +37,7 @@ def test_ids_without_a_key_begin_like_those_of_sql(outbox):
     before, jobs, after = start(), tailcar.enqueue_all(outbox.db, [WORK.job(Work())] * 2), start()
 
     assert {job.id[:3] for job in jobs} <= {before, after}
+    assert {len(job.id) for job in jobs} == {32}
     assert [job.is_new for job in jobs] == [True, True]
 
 

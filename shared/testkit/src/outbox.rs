@@ -38,7 +38,7 @@ pub async fn fill(
 }
 
 /// What the attributes that the relay adds to an integration event count towards the size of its message.
-pub const EVENT_ATTRIBUTE_BYTES: usize = 124;
+pub const EVENT_ATTRIBUTE_BYTES: usize = 92;
 
 /// Inserts `count` NEW integration events for `destination`. Their `body` may be one that `tailcar_publish` would refuse.
 pub async fn fill_events(db: &PgPool, destination: &str, count: i64, body: &str) -> sqlx::Result<()> {

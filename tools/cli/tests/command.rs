@@ -458,7 +458,7 @@ async fn start_of_an_id_names_its_job_in_either_case_as_in_a_search(db: PgPool) 
     let url = url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'first')").await;
     let id = tailcar::Identity::new("mail").text("key", "first").job_id().to_string().to_uppercase();
 
-    for (length, code, words) in [(7, 2, "no job has"), (8, 0, "first"), (64, 0, "first")] {
+    for (length, code, words) in [(7, 2, "no job has"), (8, 0, "first"), (32, 0, "first"), (64, 0, "first")] {
         assert_says(tailcar(&url, &format!("show {}", &id[..length])), code, words);
     }
 }

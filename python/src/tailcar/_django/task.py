@@ -33,8 +33,8 @@ from .signals import has_receivers, shows_info
 
 log = logging.getLogger("tailcar")
 
-# The id of a Django `TaskResult` is the first `ID_LENGTH` characters of its job's id, since Django wants fewer than the 64 that a
-# job's id has. The `tailcar` command and the web console accept such a prefix as a job's id.
+# The id of a Django `TaskResult` is the first `ID_LENGTH` characters of its job's id, since Django wants fewer than the 64 that the
+# id of a job with a key has. The `tailcar` command and the web console accept such a prefix as a job's id.
 ID_LENGTH = 32
 
 

@@ -130,7 +130,7 @@ def _random_id() -> str:
     The first three digits count quarters of an hour, so that jobs of about the same age are neighbours in the index, and inserts
     touch few of its pages.
     """
-    return f"{int(time.time()) // 900 % 0x1000:03x}{secrets.token_hex(32)[3:]}"
+    return f"{int(time.time()) // 900 % 0x1000:03x}{secrets.token_hex(16)[3:]}"
 
 
 def enqueue_all(db: object, jobs: Iterable[JobRequest]) -> list[Enqueued]:

@@ -325,7 +325,7 @@ def _located(task: Task[..., Any]) -> tuple[JobType[Arguments, Any, Any], BaseDa
 
 
 def _is_id(result_id: object) -> bool:
-    """A result's id is the first half of its job's. The whole one, as in `parent_id`, names the same task."""
+    """A result's id is the start of its job's. The whole one, as in `parent_id`, names the same task."""
     return isinstance(result_id, str) and re.fullmatch(f"([0-9a-f]{{{ID_LENGTH}}}){{1,2}}", result_id) is not None
 
 

@@ -1,4 +1,4 @@
--- Completes an id of 32 digits, since the id of a Django task's result has no more. Any other text is returned as it is.
+-- Completes the first 32 digits of a longer id, since the id of a Django task's result has no more. Any other text is returned as it is.
 CREATE OR REPLACE FUNCTION tailcar_full_id(id text)
  RETURNS text
  LANGUAGE plpgsql

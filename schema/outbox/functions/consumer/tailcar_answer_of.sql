@@ -1,5 +1,5 @@
--- Returns the row that a claim gives its caller for a job. Only a job that was won needs what was asked for. The planner inlines this
--- function, which is cheaper than building a row and taking it apart again.
+-- Returns the row that a claim gives its caller for one job. The payload and the rest of the request are read only if the claim
+-- was won. This is a set of one row, since the planner inlines a function that returns a set.
 CREATE OR REPLACE FUNCTION tailcar_answer_of(answer text, state outbox)
  RETURNS SETOF tailcar_answer
  LANGUAGE sql

@@ -6,7 +6,7 @@ CREATE OR REPLACE FUNCTION tailcar_checked_destination(job_id text, job_type tex
  IMMUTABLE PARALLEL SAFE
 AS $function$
 begin
-    if (octet_length(job_id) = 64 and job_id collate "C" !~ '[^0-9a-f]' and job_type <> '' and destination <> ''
+    if (octet_length(job_id) in (32, 64) and job_id collate "C" !~ '[^0-9a-f]' and job_type <> '' and destination <> ''
         and destination collate "C" not like '%.fifo' and coalesce(max_attempts >= 1, true) and coalesce(max_age > '0', true)) then
         return destination;
     end if;
@@ -17,7 +17,7 @@ begin
             then format('the destination %s is a FIFO queue, which carries only integration events', destination)
         when max_attempts < 1 then 'max_attempts is below 1'
         when max_age <= '0' then 'max_age is not above zero'
-        else 'job_id is not 64 hex digits in lower case'
+        else 'job_id is not 32 or 64 hex digits in lower case'
     end;
 end
 $function$;

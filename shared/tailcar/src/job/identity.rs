@@ -12,18 +12,18 @@ use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-/// A job's primary key: 64 lower-case hexadecimal digits.
+/// A job's primary key, in lower-case hexadecimal digits. An id that is computed from a key has 64, and a random one 32.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct JobId(String);
 
-/// The error for a text that is no job id, because it is not 64 lower-case hexadecimal digits.
+/// The error for a text that does not have the form of a [`JobId`].
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a job id must be 64 lowercase hexadecimal digits")]
+#[error("a job id must be 32 or 64 lowercase hexadecimal digits")]
 pub struct NotAJobId;
 
 impl JobId {
-    /// Returns the id's 64 hexadecimal digits.
+    /// Returns the id's hexadecimal digits.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -32,7 +32,7 @@ impl JobId {
     /// hour, so jobs that are enqueued at about the same time have neighbouring ids, and touch only a few index pages.
     pub(super) fn random(now: DateTime<Utc>) -> Self {
         let quarter = now.timestamp().div_euclid(900).rem_euclid(0x1000);
-        Self(format!("{quarter:03x}{}", &sha256_hex(Uuid::new_v4().as_bytes())[3..]))
+        Self(format!("{quarter:03x}{}", &Uuid::new_v4().simple().to_string()[3..]))
     }
 }
 
@@ -47,7 +47,7 @@ impl TryFrom<String> for JobId {
 
     fn try_from(text: String) -> Result<Self, NotAJobId> {
         let hex = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
-        if text.len() == 64 && text.bytes().all(hex) { Ok(Self(text)) } else { Err(NotAJobId) }
+        if matches!(text.len(), 32 | 64) && text.bytes().all(hex) { Ok(Self(text)) } else { Err(NotAJobId) }
     }
 }
 
@@ -202,8 +202,8 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_not_a_digest_is_not_a_job_id() {
-        for text in ["", "abc", &"A".repeat(64), &"g".repeat(64), &"0".repeat(65)] {
+    fn text_of_another_length_or_with_other_characters_is_not_a_job_id() {
+        for text in ["", "abc", &"A".repeat(64), &"g".repeat(32), &"0".repeat(33), &"0".repeat(65)] {
             assert_eq!(JobId::try_from(text.to_owned()), Err(NotAJobId), "{text}");
         }
     }

@@ -48,6 +48,19 @@ async fn id_matches_from_eight_characters(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
+async fn address_with_a_random_id_or_half_of_a_long_one_shows_that_job(db: PgPool) {
+    let long = dead(&db, "away").await.to_string();
+    let enqueue = sqlx::query_scalar("select job_id from tailcar_enqueue_job('mail')");
+    let random: String = enqueue.fetch_one(&db).await.unwrap();
+
+    for (asked, shown) in [(&random[..], &random), (&long[..32], &long)] {
+        let (status, page) = get(&db, &format!("/pipeline/jobs/{asked}")).await;
+        assert_eq!((status, page.contains(shown)), (StatusCode::OK, true), "{asked}");
+    }
+    assert_eq!(get(&db, &format!("/pipeline/jobs/{}", "0".repeat(32))).await.0, StatusCode::NOT_FOUND);
+}
+
+#[testkit::test(OwnSchema)]
 async fn list_that_is_cut_by_its_limit_goes_on_without_skipping_a_job(db: PgPool) {
     fill(&db, "news", "history", 90, "{}").await.unwrap();
     let history = &format!(

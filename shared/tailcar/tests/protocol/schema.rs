@@ -111,6 +111,7 @@ async fn job_that_no_consumer_could_run_is_refused_when_it_is_written(db: PgPool
                                         ($1 ->> 'max_age_seconds')::interval, null, null, null, null, null, null)";
     for (field, value, writers) in [
         ("job_id", json!("x"), &[one, many][..]),
+        ("job_id", json!("a".repeat(33)), &[one, many]),
         ("job_id", json!("A".repeat(64)), &[one, many]),
         ("job_type", json!(""), &[one, many]),
         ("destination", json!(""), &[one, many]),

@@ -131,6 +131,6 @@ async fn ids_without_a_key_begin_with_the_quarter_of_an_hour_whoever_makes_them(
     );
 
     let quarters = [first, quarter()];
-    assert!(ids.iter().all(|id| id.len() == 64 && quarters.contains(&id[..3].to_owned())), "{ids:?}");
+    assert!(ids.iter().all(|id| id.len() == 32 && quarters.contains(&id[..3].to_owned())), "{ids:?}");
     assert_eq!(ids.iter().collect::<HashSet<_>>().len(), 5);
 }

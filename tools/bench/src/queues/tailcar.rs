@@ -271,7 +271,7 @@ impl<const HAS_KEYS: bool> Keeper for Tailcar<HAS_KEYS> {
         history!("encode(sha256(key::bytea), 'hex')", "key", "payload")
     } else {
         history!(
-            "lpad(to_hex(floor(date_part('epoch', at) / 900)::bigint % 4096), 3, '0') || substr(encode(sha256(key::bytea), 'hex'), 4)",
+            "lpad(to_hex(floor(date_part('epoch', at) / 900)::bigint % 4096), 3, '0') || substr(md5(key), 4)",
             "null",
             "payload"
         )

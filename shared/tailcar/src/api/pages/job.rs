@@ -12,7 +12,7 @@ use super::{cause, progress};
 use crate::api::filter::{Filter, type_link};
 use crate::api::format::{at_least, caller, label, milliseconds, number, plural};
 use crate::api::jobs::{JobList, ListedJob};
-use crate::api::json::{inspected, unknown_job};
+use crate::api::json::unknown_job;
 use crate::api::page::address;
 use crate::api::reason::Explanation;
 use crate::api::state::{Counts, is_capped, is_history};
@@ -20,7 +20,7 @@ use crate::api::workers::{Worker, Workers};
 use crate::api::{Problem, causes, pipeline};
 use crate::job::{JobId, JobState};
 use crate::monitor::gauges;
-use crate::repair::operator::inspect::{beginning, indented, with_payload_as_text};
+use crate::repair::operator::inspect::{self, beginning, indented, with_payload_as_text};
 use crate::repair::operator::privileged::Permission;
 use crate::repair::operator::released;
 
@@ -32,20 +32,23 @@ pub async fn show(
     Path(id): Path<String>,
     permission: Permission,
 ) -> Result<Response, Problem> {
-    if JobId::try_from(id.clone()).is_ok() {
-        return Ok(of_job(db, id, permission).await?.into_response());
+    let whole_id = JobId::try_from(id.clone());
+    if let Ok(whole_id) = &whole_id
+        && let Some(json) = inspect::text(&db, whole_id).await?
+    {
+        return Ok(of_job(db, id, json, permission).await?.into_response());
     }
-    // Tables and advice shorten ids.
+    // Tables, advice and Django's results shorten ids. Half of a long id looks like a whole short one.
     let search = Filter { search: Some(id.replace('\0', "")), ..Filter::default() };
     let path = match &JobList::read(&db, &search, &Counts::default()).await?.jobs[..] {
+        [] if whole_id.is_ok() => return Err(unknown_job(&id)),
         [only] => format!("/pipeline/jobs/{}", only.job_id),
         _ => search.link(),
     };
     Ok(Redirect::to(&address(&path)).into_response())
 }
 
-async fn of_job(db: PgPool, id: String, permission: Permission) -> Result<Markup, Problem> {
-    let json = inspected(&db, &id).await?;
+async fn of_job(db: PgPool, id: String, json: String, permission: Permission) -> Result<Markup, Problem> {
     let rows = with_payload_as_text(&json).map_err(|error| Problem::unavailable(&error))?;
     let job = JobList::of_ids(&db, &[&id]).await?.jobs.pop().ok_or_else(|| unknown_job(&id))?;
     let is_paused =

@@ -296,7 +296,7 @@ mod tests {
             (json!({ "action": "redrive", "filter": { "age": 3 } }), "unknown field `age`"),
             (
                 json!({ "action": "redrive", "job_ids": ["x"] }),
-                "a job id must be 64 lowercase hexadecimal digits",
+                "a job id must be 32 or 64 lowercase hexadecimal digits",
             ),
             (json!({ "action": "redrive", "dry_run": "yes" }), "expected a boolean"),
             (json!({ "action": "redrive", "dry_run": null }), "expected a boolean"),
