@@ -4,7 +4,6 @@
 //! claim was lost meanwhile, it rolls back, so that a job's rows are never written twice. The caller, which is a worker or a Lambda
 //! consumer, provides the connection (see `session`), and decides whether a failed transaction is tried again.
 
-use std::future::pending;
 use std::time::{Duration, Instant};
 
 use chrono::{DateTime, Utc};
@@ -18,7 +17,7 @@ use super::own_commit::{BUSY_TIME, has_ended, has_ended_before_stop};
 use super::session::Open;
 use super::{Ready, Unfinished};
 use crate::database::backend::Backend;
-use crate::database::watchdog::{silence, within};
+use crate::database::watchdog::{ANSWER_TIME, silence, within};
 use crate::fault::FaultPoint;
 use crate::handler::Failure;
 use crate::handler::FinishMode;
@@ -142,8 +141,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
         Self { names_its_claim: true, ..self }
     }
 
-    /// If `is_chained`, the caller gets the connection back in another transaction, which saves a round trip. On a connection of
-    /// Tailcar's own, that is one of the same kind for the next job. Otherwise it is empty, and ends when the connection is dropped.
+    /// If `is_chained`, the message that commits this transaction also begins the next, which saves a round trip. On a connection of
+    /// Tailcar's own, the next job runs in it. On one from the service's pool it stays empty, and sqlx rolls it back.
     pub(crate) fn chained(self, is_chained: bool) -> Self {
         Self { is_chained, ..self }
     }
@@ -236,11 +235,14 @@ impl<'a, 'd> Transaction<'a, 'd> {
             Ok(()) => Aborted::TimedOut,
             Err(interruption) => Aborted::Stopped(interruption),
         };
-        match host.statements().watchdog.probe(async |db| backend.committing(db).await).await {
-            // The handler has ended its transaction, and the triggers are those of another.
-            Ok(Some(since)) if start.is_some_and(|start| start != since) => Aborted::EndedBy(0),
-            Ok(Some(_)) => stopped,
-            Ok(None) | Err(_) => pending().await,
+        loop {
+            match host.statements().watchdog.probe(async |db| backend.committing(db).await).await {
+                // The handler has ended its transaction, and the triggers are those of another.
+                Ok(Some(since)) if start.is_some_and(|start| start != since) => return Aborted::EndedBy(0),
+                Ok(Some(_)) => return stopped,
+                // The message may still be on its way, or the server may accept a connection later.
+                Ok(None) | Err(_) => sleep(ANSWER_TIME).await,
+            }
         }
     }
 

@@ -1,4 +1,4 @@
-//! The database is slow rather than down: a synchronous standby is away, so reads work and each commit that wrote waits.
+//! The database is slow rather than down: a synchronous standby is away, so each commit that wrote waits, or it refuses new logins.
 
 use testkit::server::Server;
 use tokio::time::sleep;
@@ -91,4 +91,60 @@ async fn claim_whose_commit_stalls_keeps_its_connection_and_its_jobs_run_at_thei
     worker.until_health("200").await;
     worker.stop().await;
     assert_eq!((text(db, "select max(attempt_count) from jobs").await.as_str(), service.calls()), ("1", 31));
+}
+
+#[tokio::test]
+async fn commit_that_waits_for_a_standby_past_its_timeout_keeps_its_connection_and_succeeds() {
+    const COMMITS: &str =
+        "from pg_stat_activity where wait_event = 'SyncRep' and starts_with(query, '-- commit::send')";
+    let (primary, service) = (Primary::start().await, Service::silent());
+    let db = &primary.db;
+    execute(db, "create table effect (pid integer default pg_backend_pid()); grant all on effect to owner")
+        .await;
+    add(db, Call {}, 1).await;
+    let asked = Arc::clone(&service);
+    let write = async move |tx: &mut sqlx::PgConnection, job: Job<Call>| {
+        asked.call().await?;
+        anyhow::Ok(write_effect(tx, job).await?)
+    };
+    let jobs = || Pipeline::new().transaction(write).timeout("call", 5 * LEASE);
+    let worker = Running::spawn(Worker::new(pool(&primary.server.login("service"), 4), jobs));
+    service.until_called(1).await;
+
+    primary.wait_for_standby("away").await;
+    // The server's processes learn of the standby a moment later.
+    sleep(LEASE).await;
+    service.answer();
+    until_true(db, &format!("select exists (select {COMMITS} and query_start < now() - interval '8 s')"))
+        .await;
+    primary.wait_for_standby("").await;
+
+    until_true(db, ALL_DONE).await;
+    sleep(LEASE).await;
+    assert_eq!(text(db, "select count(*) from effect join pg_stat_activity using (pid)").await, "1");
+    worker.stop().await;
+    assert_eq!((text(db, "select count(*) from job_failure").await.as_str(), service.calls()), ("0", 1));
+}
+
+#[tokio::test]
+async fn deferred_trigger_that_hangs_is_stopped_once_the_server_accepts_logins_again() {
+    let primary = Primary::start().await;
+    let db = &primary.db;
+    create_effect_with_slow_trigger(db, 600).await;
+    execute(db, "grant all on effect to owner").await;
+    add(db, Call {}, 1).await;
+    let jobs = || Pipeline::new().transaction(write_effect).timeout("call", 3 * LEASE);
+    let worker = Worker::new(pool(&primary.server.login("service"), 4), jobs);
+    let worker = Running::spawn(worker.grace(Duration::ZERO));
+    until_true(db, &sleepers(1)).await;
+
+    execute(db, "alter role service nologin").await;
+    until_true(db, &format!("{} and query_start < now() - interval '5 s'", sleepers(1))).await;
+    execute(db, "alter role service login").await;
+
+    until_true(db, "select exists (select from job_failure)").await;
+    worker.stop().await;
+    let first = text(db, "select error from job_failure order by failed_at limit 1").await;
+    assert_eq!(first, "it was stopped at its type's timeout of 3s");
+    assert_eq!(text(db, "select count(*) from effect").await, "0");
 }
