@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 93ad42a05a4282aa
+      SchemaHash: 38ae4d5eb01478c5
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -114,7 +114,7 @@ enum Operation {
     Schedules(schedules::Search),
     /// Show a job with its progress, result and failed attempts, or an event.
     Show {
-        /// The job's id, id prefix or key. For an event, the full id.
+        /// The id, id prefix or key of a job, or the id or id prefix of an event.
         job: String,
     },
     /// Wait until a job has finished, and print its result as JSON.

@@ -12,6 +12,6 @@ begin
     if error is not null then
         raise invalid_parameter_value using message = error;
     end if;
-    return query select part.job_id, part.outcome from tailcar_insert_parts(parent_id, parts) as part;
+    return query select part.job_id, part.outcome from tailcar_insert_parts(tailcar_full_id(parent_id), parts) as part;
 end
 $function$;

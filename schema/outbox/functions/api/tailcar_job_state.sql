@@ -7,13 +7,15 @@ CREATE OR REPLACE FUNCTION tailcar_job_state(job_id text)
  SET enable_seqscan TO 'off'
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
+declare
+    wanted constant text collate "C" := tailcar_full_id(job_id);
 begin
     -- tailcar_state reports a job as scheduled if its enqueued_at is later than the start of the current statement. That would
     -- wrongly include a job that this same statement has enqueued. So enqueued_at goes through tailcar_due_at, which returns null
     -- for a time that has already come, and tailcar_state then reports the job as queued.
     return (select tailcar_state(status, tailcar_due_at(enqueued_at), dead_reason, dismissed_at)
               from tailcar_job_detail as job
-             where job.job_id = $1 collate "C");
+             where job.job_id = wanted);
 end
 $function$;
 

@@ -9,7 +9,7 @@ CREATE OR REPLACE FUNCTION tailcar_reschedule_job(job_id text, run_at timestamp 
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    id     constant text collate "C" := job_id;
+    id     constant text collate "C" := tailcar_full_id(job_id);
     due_at timestamptz;
     known  record;
 begin

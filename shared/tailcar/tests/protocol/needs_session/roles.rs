@@ -218,6 +218,25 @@ async fn no_function_that_everybody_may_execute_runs_as_its_owner(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
+async fn half_an_id_names_its_job_in_each_function_of_a_writer(db: PgPool) {
+    const PART: &str = r#"'[{"job_type": "page", "payload": {}}]'"#;
+    let enqueue =
+        format!("select left(job_id, 32) from tailcar_enqueue_parent('report', '{{}}', 'key', {PART})");
+    let half: String = sqlx::query_scalar(sqlx::AssertSqlSafe(enqueue)).fetch_one(&db).await.unwrap();
+
+    for (call, expected) in [
+        ("tailcar_job_state($1)".to_owned(), "waiting"),
+        ("state from tailcar_job_status($1)".to_owned(), "waiting"),
+        ("outcome from tailcar_reschedule_job($1, now())".to_owned(), "RESCHEDULED"),
+        (format!("outcome from tailcar_add_parts($1, {PART})"), "CREATED"),
+    ] {
+        let select = sqlx::query_scalar(sqlx::AssertSqlSafe(format!("select {call}"))).bind(&half);
+        let found: Option<String> = select.fetch_one(&db).await.unwrap();
+        assert_eq!(found.as_deref(), Some(expected), "{call}");
+    }
+}
+
+#[testkit::test(OwnSchema)]
 async fn writer_cancels_by_half_an_id_and_by_nothing_shorter(db: PgPool) {
     let id = testkit::jobs::queued_job(&db).await;
     tailcar::migrate(&db).await.unwrap();
