@@ -218,6 +218,24 @@ async fn key_that_looks_like_an_id_names_its_job_unless_a_job_has_that_id(db: Pg
 }
 
 #[testkit::test(OwnSchema)]
+async fn repeated_deletion_spares_the_job_whose_key_is_the_deleted_id(db: PgPool) {
+    let id = |key: &str| tailcar::Identity::new("mail").text("key", key).job_id().to_string();
+    let first = id("first");
+    let follow_up = id(&first);
+    let enqueue = format!(
+        "select tailcar_outbox.tailcar_enqueue_job('mail', key => key) from unnest('{{first, {first}}}'::text[]) as key"
+    );
+    let url = url_after(&db, &enqueue).await;
+    assert_says(tailcar(&url, &format!("cancel {first} {follow_up} --why unwanted --yes")), 0, &first);
+    let delete = |name: &str| tailcar(&url, &format!("delete {name} --why erasure --yes"));
+
+    assert_says(delete(&first), 0, "deleted");
+    assert_says(delete(&first), 1, &format!("It is the key of {follow_up}"));
+
+    assert_says(delete(&follow_up[..32]), 0, &follow_up);
+}
+
+#[testkit::test(OwnSchema)]
 async fn job_is_shown_with_the_payload_that_is_stored(db: PgPool) {
     let url = url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'odd')").await;
     let deep = format!("{}7{}", r#"{"a":"#.repeat(200), "}".repeat(200));

@@ -5,6 +5,7 @@
 
 use axum::Extension;
 use clap::Args;
+use tailcar::JobId;
 use tailcar::repair::operator::order::JOBS_MAX;
 use tailcar::repair::operator::privileged::{Action, Permission, Report, Request};
 
@@ -14,7 +15,7 @@ use crate::destinations::Destinations;
 use crate::output::Format;
 use crate::stack::checked;
 use crate::target::Target;
-use crate::{Error, table};
+use crate::{Error, jobs, table};
 
 #[derive(Args)]
 pub struct Deletion {
@@ -30,8 +31,29 @@ impl Deletion {
         if self.jobs.len() > JOBS_MAX {
             return Err(format!("a single action is limited to {JOBS_MAX} jobs").into());
         }
-        carry_out(Request::new(Action::Delete), &self.jobs, self.confirmation, target, format).await
+        let mut job_ids = Vec::new();
+        for name in &self.jobs {
+            job_ids.push(id_to_delete(target, name).await?);
+        }
+        carry_out(Request::new(Action::Delete), job_ids, self.confirmation, target, format).await
     }
+}
+
+/// Resolves `name` as other subcommands do, but never takes a whole id for a key. A follow-up job often has another job's id as
+/// its key, and would be erased in that job's place once a deletion or retention has removed it.
+async fn id_to_delete(target: &Target, name: &str) -> Result<JobId, Error> {
+    let Ok(id) = name.parse() else {
+        return Ok(jobs::resolve(target, name).await?.try_into()?);
+    };
+    let candidates = jobs::candidates(target, name).await?;
+    // A short id can also be the first half of a long one.
+    if let Some(found) = candidates.iter().find(|found| found.starts_with(name)) {
+        return Ok(found.parse()?);
+    }
+    for other in candidates {
+        eprintln!("No job has the id {name}. It is the key of {other}, which is deleted only by that id.");
+    }
+    Ok(id)
 }
 
 #[derive(Args)]
@@ -49,19 +71,20 @@ impl Copying {
     pub async fn run(self, target: &Target, format: Format) -> Result<bool, Error> {
         let mut request = Request::new(Action::Copy);
         request.payload = self.payload;
-        carry_out(request, &[self.job], self.confirmation, target, format).await
+        let job_ids = by_name(target, &[self.job]).await?;
+        carry_out(request, job_ids, self.confirmation, target, format).await
     }
 }
 
-/// Previews, confirms and applies `request`. Returns whether it was done to every job in `names`.
+/// Previews, confirms and applies `request`. Returns whether it was done to every job in `job_ids`.
 async fn carry_out(
     mut request: Request,
-    names: &[String],
+    job_ids: Vec<JobId>,
     confirmation: Confirmation,
     target: &Target,
     format: Format,
 ) -> Result<bool, Error> {
-    request.job_ids = Some(by_name(target, names).await?);
+    request.job_ids = Some(job_ids);
     let preview = send(target, &request).await?;
     if preview.done().is_empty() {
         format.print(&preview, outcomes)?;
