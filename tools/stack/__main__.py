@@ -35,7 +35,8 @@ import re
 import signal
 import sys
 
-from . import tools
+from . import cargo_build, tools
+from .paths import HOME
 from .say import Failed, say
 
 WITH_SAM = {"watch", "pytest", "picture"}
@@ -53,7 +54,7 @@ def main(name="help", *arguments):
     for asked in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(asked, _interrupt)
     try:
-        tools.enter("tools.stack", [name, *arguments], with_sam=name in WITH_SAM)
+        tools.enter("tools.stack", [name, *arguments], with_sam=name in WITH_SAM, meanwhile=_build_demo if name == "demo" else None)
         return _run(name, arguments) or 0
     except Failed as failed:
         say(f"\n{failed}")
@@ -61,6 +62,10 @@ def main(name="help", *arguments):
     except KeyboardInterrupt:
         say("\ninterrupted")
         return 130
+
+
+def _build_demo() -> None:
+    cargo_build.build([cargo_build.ALL_FUNCTIONS, "demo"], HOME / "logs/build.log")
 
 
 def _interrupt(number, _frame):

@@ -1,12 +1,11 @@
 """Builds the functions of a template and deploys them to the emulator with CloudFormation.
 
-Uses the same build settings as the tests, so that both share all compiled dependencies. Releases and the rehearsal use SAM.
+Releases and the rehearsal use SAM instead.
 """
 
 import hashlib
 import io
 import json
-import os
 import re
 import shlex
 import zipfile
@@ -15,12 +14,12 @@ from contextlib import suppress
 from botocore.exceptions import ClientError, WaiterError
 from samtranslator.yaml_helper import yaml_parse
 
-from . import aws, say, scaffold, state
+from . import aws, scaffold, state
+from .cargo_build import ALL_FUNCTIONS, build, program
 from .filled import without_mail
 from .paths import PROJECT, TEMPLATE
-from .say import Failed, run_logged, step
+from .say import Failed, step
 
-ALL_FUNCTIONS = "all-functions"
 BUCKET = "tailcar-deployments"
 POLLING = {"Delay": 1, "MaxAttempts": 300}
 MODEL_TIMES = {"ConsumerTimeout": 45, "Visibility": 50, "ReconcilerDelay": 55}
@@ -62,23 +61,6 @@ def where(now, described):
         return {"DatabaseUrl": now["database_url"]}
     named = {} if "Default" in described["Parameters"]["DatabaseName"] else {"DatabaseName": now["database_url"].rpartition("/")[2]}
     return {"DatabaseSecretArn": now["database_secret"], **named}
-
-
-def build(names, log, elsewhere=False):
-    """Builds programs of the workspace's default members, or also of others."""
-    # Names no packages, so that dependencies get the same features as for the tests.
-    members = ["--workspace", "--exclude", "system-tests"] if elsewhere else []
-    command = ["cargo", "build", "--target-dir", _target(), *members, *(part for name in names for part in ("--bin", name))]
-    with step(f"Building {len(names)} program{'s' * (len(names) != 1)}") as running:
-        run_logged(command, log, running, cwd=PROJECT, env={**os.environ, **say.CARGO_COUNTS})
-
-
-def program(name):
-    return _target() / "debug" / name
-
-
-def _target():
-    return PROJECT / os.environ.get("CARGO_TARGET_DIR", "target")
 
 
 def put(now, stack, described, parameters):

@@ -9,6 +9,7 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Callable
 
 from . import preflight
 from .locks import locked
@@ -16,16 +17,25 @@ from .paths import HOME, PROJECT, REQUIREMENTS, REQUIREMENTS_CHECKOV, REQUIREMEN
 from .say import run_logged, step
 
 
-def enter(module, arguments, with_sam=False):
-    """Restarts `module` in the virtual environment, unless it already runs there."""
+def enter(module, arguments, with_sam=False, meanwhile=None):
+    """Restarts `module` in the virtual environment, unless it already runs there. Calls `meanwhile` while that is first made."""
     if os.path.realpath(sys.prefix) != os.path.realpath(VENV):
         preflight.check()
+        if meanwhile and not VENV.exists():
+            _install_beside(meanwhile)
         ensure(VENV, REQUIREMENTS, "Downloading Python packages and crates")
         if with_sam:
             ensure(VENV, REQUIREMENTS_SAM, "Installing SAM, cargo-lambda and the linters")
             ensure(VENV, REQUIREMENTS_E2E, "Installing pytest and the browser's driver")
         inside = tool("python")
         os.execve(inside, [inside, "-m", module, *arguments], {**os.environ, "PYTHONPATH": str(PROJECT)})
+
+
+def _install_beside(work: Callable[[], object]) -> None:
+    """Installs the tools with only the time that `work` leaves idle. If that fails, `ensure` tries again and shows why."""
+    script = "from tools.stack import tools; tools.ensure(tools.VENV, tools.REQUIREMENTS, '')"
+    with subprocess.Popen(["nice", "-n", "19", sys.executable, "-c", script], cwd=PROJECT, stderr=subprocess.DEVNULL):
+        work()
 
 
 def checkov():
