@@ -35,7 +35,7 @@ def main(*arguments: str) -> None:
     selection = asked.selection if has_words else [*asked.selection, *subjects]
     if has_words and not any(_matches_any(binaries, selection) for binaries in runs):
         raise Failed(f"no test matches {' '.join(selection)}")
-    with servers.temporary() as (now, path):
+    with servers.temporary(in_memory=True) as (now, path):
         for binaries in runs:
             run(binaries, selection, os.environ | servers.variables(now, path))
 

@@ -14,6 +14,7 @@ from .say import step
 
 DATABASE = "tailcar"
 SERVERS = {"postgres": postgres, "emulator": emulator}
+MEMORY, MEMORY_BYTES_MIN = Path("/dev/shm"), 4 * 2**30
 
 
 def up(folder=HOME, path=STATE, names=tuple(SERVERS)):
@@ -44,9 +45,12 @@ def down(path=STATE):
 
 
 @contextmanager
-def temporary(names=tuple(SERVERS)):
-    """Yields new, empty servers; deletes them with all their files afterwards."""
-    folder = Path(tempfile.mkdtemp(prefix="tailcar-run-"))
+def temporary(names=tuple(SERVERS), in_memory=False):
+    """Yields new, empty servers; deletes them with all their files afterwards.
+
+    `in_memory` keeps those files off the disk if the machine has room. Tests create and remove thousands.
+    """
+    folder = Path(tempfile.mkdtemp(prefix="tailcar-run-", dir=MEMORY if in_memory and _memory_suits() else None))
     folder.chmod(0o755)  # PostgreSQL may have to run as another user
     path = folder / "stack.json"
     try:
@@ -56,6 +60,13 @@ def temporary(names=tuple(SERVERS)):
     finally:
         down(path)
         shutil.rmtree(folder, ignore_errors=True)
+
+
+def _memory_suits() -> bool:
+    """A container has 64 MB there by default, and may not run the emulator's functions from it."""
+    if not MEMORY.is_dir():
+        return False
+    return shutil.disk_usage(MEMORY).free >= MEMORY_BYTES_MIN and not os.statvfs(MEMORY).f_flag & os.ST_NOEXEC
 
 
 def run(command):

@@ -16,7 +16,7 @@ PAGES = ("python-tutorial.md", "jobs/hooks.md")
 
 def test(arguments: list[str]) -> int:
     deploy.build(["orders", "tailcar"], HOME / "logs/build.log")
-    with servers.temporary(["postgres"]) as (now, _):
+    with servers.temporary(["postgres"], in_memory=True) as (now, _):
         return environment.pytest(arguments, DATABASE_URL=now["database_url"])
 
 

@@ -10,6 +10,8 @@ declare
          where case when relkind = 'r' and relnamespace in (to_regnamespace('public'), to_regnamespace('tailcar_outbox'))
                     then relname <> '_sqlx_migrations' and pg_relation_size(oid) > 0 end);
 begin
+    -- The trigger on job would load the JIT compiler, which takes longer than all the rest.
+    set local jit = off;
     if written is not null then
         execute format('truncate %s cascade', written);
     end if;
