@@ -40,16 +40,19 @@ prepare: ## After editing SQL: update schema/, its revision and .sqlx/
 
 ##@ Check
 
+# Each test opens several connections, and each new process of PostgreSQL would grow its heap a page at a time.
+LARGE_PAGES := GLIBC_TUNABLES=glibc.malloc.top_pad=0x800000:glibc.malloc.hugetlb=1
+
 # `make test` and `make test-slow` run one language's tests at a time.
 IN := rust
 IN_LANGUAGE = $(or $($@.$(IN)),$(error IN is rust or python, not $(IN)))
-test.rust = $(TOOL) test --doc -- --skip=long::
+test.rust = $(LARGE_PAGES) $(TOOL) test --doc -- --skip=long:: --skip=::medium
 test-slow.rust = $(TOOL) test -- long::
 test.python = python3 -m tools.stack.python test -m "not slow"
 test-slow.python = python3 -m tools.stack.python test -m slow
 
 # Tests often wait for PostgreSQL, so it takes four to keep two cores busy.
-test test-slow test-guarantees: export RUST_TEST_THREADS ?= 4
+test test-medium test-slow test-guarantees: export RUST_TEST_THREADS ?= 4
 
 .PHONY: check
 check: check-quick ## Check formatting, lints, types, generated files, the manual and the templates
@@ -129,6 +132,10 @@ check-quick: ## Run the checks that need no build: formatting, Python lints, and
 	rustfmt --check --edition 2024 tests/e2e/adoption/*.rs
 	$(TOOL) lint
 	$(E2E)/manual --quiet --only=test_reference
+
+.PHONY: test-medium
+test-medium: ## Run the Rust tests marked as medium, which take more than a second each
+	$(LARGE_PAGES) $(TOOL) test --doc -- ::medium
 
 .PHONY: test-guarantees
 test-guarantees: ## Run the tests that docs/guarantees.md links to (Linux; ONLY="some of e2e python rust faults chaos")

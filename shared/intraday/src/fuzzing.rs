@@ -106,13 +106,18 @@ mod tests {
         withstand(&[RANGE, AT, "{}"], super::collector);
     }
 
-    #[test]
-    fn feed_of_any_bytes_has_items_or_says_what_is_wrong() {
-        withstand(&[RSS, ATOM, MARKUP, JSON], super::feed);
-    }
+    mod medium {
+        use super::*;
+        use crate::fuzzing::{bars, feed};
 
-    #[test]
-    fn file_of_any_bytes_has_bars_that_make_sense_or_says_what_is_wrong() {
-        withstand(&[CSV, SEMICOLONS, EXPORT, LINES, ROWS], super::bars);
+        #[test]
+        fn feed_of_any_bytes_has_items_or_says_what_is_wrong() {
+            withstand(&[RSS, ATOM, MARKUP, JSON], feed);
+        }
+
+        #[test]
+        fn file_of_any_bytes_has_bars_that_make_sense_or_says_what_is_wrong() {
+            withstand(&[CSV, SEMICOLONS, EXPORT, LINES, ROWS], bars);
+        }
     }
 }

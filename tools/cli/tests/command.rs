@@ -78,7 +78,7 @@ async fn outbox_is_installed_and_its_dead_job_redriven_without_a_stack(db: PgPoo
     assert_says(tailcar(&url, "status --stack other"), 2, "does not exist");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn jobs_are_found_and_steered_by_their_key_and_each_action_is_recorded(db: PgPool) {
     tailcar::relay::lease::declare(&db, &["mail".to_owned()]).await.unwrap();
     let schedule = "select tailcar_outbox.tailcar_enqueue_job(job_type, key => key, run_at => now() + interval '1 day')
@@ -251,7 +251,7 @@ async fn job_is_shown_with_the_payload_that_is_stored(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn change_gives_up_on_a_job_that_a_writer_keeps_locked(db: PgPool) {
     let url = url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'held')").await;
     let mut writer = db.begin().await.unwrap();
@@ -306,7 +306,7 @@ async fn pause_takes_its_length_with_or_without_a_unit(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn dry_run_prints_the_preview_of_any_action_and_changes_nothing_even_with_yes(db: PgPool) {
     let jobs = "select tailcar_outbox.tailcar_enqueue_job('mail', key => key, run_at => now() + interval '1 day')
                   from unnest('{waits, bounced}'::text[]) as key;

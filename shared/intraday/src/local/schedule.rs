@@ -212,7 +212,7 @@ mod tests {
         (market.unwrap(), bars, news)
     }
 
-    #[testkit::test(Market)]
+    #[testkit::test(Market, medium)]
     async fn catch_up_in_which_a_source_failed_is_repeated_ever_later_until_it_works(db: sqlx::PgPool) {
         let (market, bars, _news) = market(&db).await;
         let mut schedule = Schedule::new(&market.config().datasets[0]);

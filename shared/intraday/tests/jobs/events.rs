@@ -70,7 +70,7 @@ async fn trigger_that_is_withdrawn_before_its_explanation_is_never_published(db:
     assert_eq!(events(&pipeline).await.len(), 0);
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn bars_of_a_backfill_publish_nothing_even_through_later_jobs(db: PgPool) {
     let mut pipeline = publishing(Pipeline::new(db), "moves");
     pipeline.config.datasets[0].triggers.previous_close = "0.05".parse().ok();

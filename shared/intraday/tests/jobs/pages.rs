@@ -66,7 +66,7 @@ async fn answer_is_complete_when_each_minute_is_collected_and_each_job_done(db: 
     assert_eq!((&longer["complete"], &longer["missing_minutes"]), (&Value::Bool(false), &Value::from(5)));
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn tag_changes_exactly_when_a_correction_changed_the_data(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -88,7 +88,7 @@ async fn tag_changes_exactly_when_a_correction_changed_the_data(db: PgPool) {
     assert!(status == StatusCode::OK && second != first);
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn cursor_leads_to_every_entry_once_and_belongs_to_its_query(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -110,7 +110,7 @@ async fn cursor_leads_to_every_entry_once_and_belongs_to_its_query(db: PgPool) {
     }
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn each_list_finds_a_symbol_in_small_letters(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -163,7 +163,7 @@ async fn wrong_request_is_told_what_is_wrong(db: PgPool) {
     }
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn each_mark_and_citation_leads_to_its_text(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -179,7 +179,7 @@ async fn each_mark_and_citation_leads_to_its_text(db: PgPool) {
     assert!(page.contains("News about AAPL"), "{page}");
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn headline_is_text_whatever_it_contains(db: PgPool) {
     let pipeline = morning(db).await;
     pipeline.publish("2", "$AAPL </title><script>alert(1)</script>", at(31)).await;
@@ -200,7 +200,7 @@ async fn document_describes_each_list(db: PgPool) {
     }
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn day_is_not_complete_while_a_part_of_its_session_is_missing(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -346,7 +346,7 @@ async fn pages_lead_with_the_change_since_the_previous_close(db: PgPool) {
     assert!(list.find("+0.00 %").unwrap() < list.find("-27.90 %").unwrap(), "{list}");
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn share_that_was_halted_hours_ago_keeps_its_quote(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     for (minute, close) in [(-1_051, "100"), (0, "99")] {
@@ -361,7 +361,7 @@ async fn share_that_was_halted_hours_ago_keeps_its_quote(db: PgPool) {
     assert!(list.contains("-1.00 %"), "{list}");
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn triggers_are_open_until_the_news_of_their_session_are_read(db: PgPool) {
     let pipeline = morning(db).await;
     work(&pipeline).await;
@@ -371,7 +371,7 @@ async fn triggers_are_open_until_the_news_of_their_session_are_read(db: PgPool) 
     }
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn headline_after_the_close_is_on_the_newest_day_until_the_next_has_a_page(db: PgPool) {
     let pipeline = morning(db).await;
     pipeline.publish("2", "Apple sues a supplier in the evening", at(600)).await;
@@ -385,7 +385,7 @@ async fn headline_after_the_close_is_on_the_newest_day_until_the_next_has_a_page
     assert!(mentions("/day/us8/2018-04-05/AAPL").await > 0);
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn day_with_open_jobs_is_not_called_quiet(db: PgPool) {
     let pipeline = morning(db).await;
     for address in ["/", "/day/us8/2018-04-04/AMD"] {

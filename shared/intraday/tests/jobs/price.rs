@@ -338,7 +338,7 @@ async fn job_whose_bars_are_corrected_while_it_reads_comes_back_without_an_attem
     );
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn gap_after_a_halt_is_measured_from_the_last_price_even_if_that_comes_late(db: PgPool) {
     let pipeline = Pipeline::shipped(db);
     for minute in -1_165..-1_050 {

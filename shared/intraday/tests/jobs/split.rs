@@ -24,7 +24,7 @@ async fn explanation(pipeline: &Pipeline) -> String {
     pipeline.rows("select to_jsonb(body) from explanation").await[0].to_string()
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn likely_split_is_always_named_and_only_a_report_of_the_move_is_its_cause(db: PgPool) {
     for (price, headline, ratio, is_named, verdict) in [
         ("148", "Apple Soars After It Agrees to Be Acquired", "2:3", false, "NEWS"),

@@ -43,7 +43,7 @@ async fn problems(db: &PgPool) -> Vec<Value> {
     of_mail.map(|problem| problem["kind"].clone()).collect()
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn backlog_is_reported_although_its_oldest_job_moves_on_during_the_look(db: PgPool) {
     execute(&db, GATE).await;
     fall_behind(&db).await;
@@ -64,7 +64,7 @@ async fn backlog_is_reported_although_its_oldest_job_moves_on_during_the_look(db
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn backlog_behind_many_snoozed_jobs_is_reported_although_its_stored_oldest_job_has_moved_on(
     db: PgPool,
 ) {

@@ -63,7 +63,7 @@ async fn different_faults_stay_apart(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn causes_are_read_without_jit_from_a_pool_that_has_it(db: PgPool) {
     super::dead(&db, "refused").await;
     let setting = "create or replace function tailcar_outbox.tailcar_cause(destination text, dead_reason text, error text)

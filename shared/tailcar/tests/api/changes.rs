@@ -35,7 +35,7 @@ async fn count_backlog(db: &PgPool, arrivals: u32, finished: u32, run_ms: u32) {
     execute(db, &counts).await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn backlog_names_the_figure_that_has_changed_and_asks_for_workers_only_if_they_would_help(db: PgPool) {
     execute(&db, WORKERS).await;
     execute(&db, LATE_JOB).await;

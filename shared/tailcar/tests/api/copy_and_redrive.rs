@@ -35,7 +35,7 @@ fn assert_names(text: &impl ToString, copy: &JobId, state: &str) {
     assert!(text.contains(&format!("copied to job {:.12} ({state})", copy.as_str())), "{text}");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn filter_and_cause_skip_a_copied_job_say_so_and_fill_their_limit_with_others(db: PgPool) {
     let (original, other) = (dead(&db, "away").await, dead(&db, "away").await);
     preview(&db, &other).await;
@@ -56,7 +56,7 @@ async fn filter_and_cause_skip_a_copied_job_say_so_and_fill_their_limit_with_oth
     assert_eq!(dismissal["result"]["dismissed"], json!([original]));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_and_previews_name_a_copy_in_any_state_and_a_redrive_by_id_goes_ahead(db: PgPool) {
     for status in testkit::jobs::ORDINARY_STATES.map(Some).into_iter().chain([None]) {
         let original = dead(&db, "away").await;
@@ -83,7 +83,7 @@ async fn job_and_previews_name_a_copy_in_any_state_and_a_redrive_by_id_goes_ahea
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_is_copied_after_the_preview_is_not_redriven(db: PgPool) {
     let original = dead(&db, "away").await;
     for request in [by_filter(), by_id(&original)] {
@@ -97,7 +97,7 @@ async fn job_that_is_copied_after_the_preview_is_not_redriven(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn only_the_first_of_a_simultaneous_copy_and_redrive_takes_effect(db: PgPool) {
     for [first, second] in [[0, 1], [1, 0]] {
         let original = dead(&db, "away").await;
@@ -143,7 +143,7 @@ async fn filter_redrives_only_the_last_of_a_chain_of_dead_copies(db: PgPool) {
     assert_eq!(redriven(&report(&db, &by_filter()).await), [last.as_str()]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn filter_takes_only_the_newest_dead_copy_and_none_once_another_job_does_the_work(db: PgPool) {
     let original = dead(&db, "away").await;
     let (older, newer) = (copy(&db, &original).await, copy(&db, &original).await);
@@ -174,7 +174,7 @@ async fn dead_copy_that_was_to_repeat_finished_work_is_redriven(db: PgPool) {
     assert_eq!(redriven(&report(&db, &by_filter()).await), [copy.as_str()]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn filter_skips_a_used_only_attempt_and_an_outdated_job_unless_it_names_their_type_or_reason(
     db: PgPool,
 ) {

@@ -24,7 +24,7 @@ async fn delete(db: &PgPool, job_ids: &[&JobId]) -> Value {
     report(db, &confirmation(&preview(db, job_ids).await)).await
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_in_any_state_is_deleted_only_if_it_has_finished(db: PgPool) {
     for status in testkit::jobs::ORDINARY_STATES {
         let id = queued_job(&db).await;
@@ -203,7 +203,7 @@ mod long {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn deletion_includes_the_failure_jobs_that_have_the_payload_and_names_one_that_is_unfinished(
     db: PgPool,
 ) {

@@ -49,7 +49,7 @@ async fn event_says_whether_it_was_sent_and_its_text_stays_text(db: PgPool) {
     assert_eq!(get(&db, "/v1/pipeline/events?contains=%00").await.0, StatusCode::BAD_REQUEST);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn event_is_found_by_any_of_its_ids_without_reading_the_others(db: PgPool) {
     execute(
         &db,
@@ -99,7 +99,7 @@ async fn event_is_found_by_any_of_its_ids_without_reading_the_others(db: PgPool)
     assert!(get(&db, "/pipeline").await.1.contains(r#"href="/pipeline/events?destination=crm""#));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn search_reaches_every_event_in_requests_of_a_bounded_size(db: PgPool) {
     keyed(&db, "ada@", None).await;
     publish(&db, &("x".repeat(900_000) + "Ada@")).await;

@@ -37,7 +37,7 @@ async fn dead_job_and_its_failure_job_link_each_other_and_a_copy_is_about_the_sa
     assert_eq!(row(&db, &copied).await["death"]["job_id"], id.as_str());
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn no_response_outgrows_lambda_whatever_the_payload_and_the_json_has_all_of_it(db: PgPool) {
     let deep = (0..30).fold(json!(vec![1; 40_000]), |inner, _| json!([inner]));
     for (name, content) in

@@ -151,7 +151,7 @@ async fn job_whose_payload_rust_cannot_parse_still_has_its_page(db: PgPool) {
     assert!(status == StatusCode::OK && page.contains("Redrive…") && page.contains("[[[["), "{page}");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn list_does_not_read_all_cancelled_jobs_when_the_planner_expects_few(db: PgPool) {
     execute(&db, "alter table job_death set (autovacuum_enabled = off)").await;
     fill(&db, "news", "history", 20_000, "{}").await.unwrap();

@@ -171,7 +171,7 @@ async fn every_failed_attempt_is_kept_also_that_of_a_process_that_died(db: PgPoo
     assert_eq!(job["actions"][0]["who"], "ada");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn action_touches_exactly_what_its_preview_listed_and_has_not_changed_since(db: PgPool) {
     let [kept, again, dismissed] =
         [dead(&db, "away").await, dead(&db, "away").await, dead(&db, "away").await];

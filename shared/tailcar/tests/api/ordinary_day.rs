@@ -65,7 +65,7 @@ async fn dismissed_job_is_found_but_not_listed(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn search_stops_at_the_bound_that_it_states_and_a_key_s_beginning_goes_beyond(db: PgPool) {
     fill(&db, "news", "history", 21_000, "{}").await.unwrap();
     let history = format!(

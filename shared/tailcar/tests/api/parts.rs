@@ -135,7 +135,7 @@ async fn list_of_parts_takes_a_key_or_an_id_and_has_no_other_jobs(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn waiting_parent_is_listed_and_counted_but_is_never_old(db: PgPool) {
     parent(&db, "big", 1, "hold").await;
     let long_ago = "update job_waiting set waiting_since = now() - interval '9 days', run_at = now() - interval '9 days';
@@ -202,7 +202,7 @@ async fn parts_that_are_cancelled_in_one_action_with_their_parent_are_restored_w
     assert_eq!(keys(&db, "state=queued").await.len(), 9);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn preview_says_exactly_when_an_action_releases_a_parent(db: PgPool) {
     for action in ["dismiss", "cancel", "delete"] {
         parent(&db, action, 2, "hold").await;
@@ -324,7 +324,7 @@ async fn parent_is_not_released_while_a_redrive_of_its_part_is_under_way(db: PgP
 mod needs_session {
     use super::*;
 
-    #[testkit::test(OwnSchema)]
+    #[testkit::test(OwnSchema, medium)]
     async fn roles_of_a_stack_may_read_a_parent_and_act_on_its_parts(db: PgPool) {
         let login = async |role| PgPool::connect_with(testkit::pools::login(&db, role).await).await.unwrap();
         let (api, operator, monitor) = (login("api").await, login("operator").await, login("monitor").await);

@@ -103,7 +103,7 @@ async fn host_without_the_setting_neither_offers_nor_accepts_either_action_even_
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn wrong_request_says_why_and_changes_nothing(db: PgPool) {
     let id = dead(&db, "away").await;
     let (_, redrive) = act(&db, &json!({ "action": "redrive", "job_ids": [id] })).await;

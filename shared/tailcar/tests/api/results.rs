@@ -14,7 +14,7 @@ async fn commit(db: &PgPool, output: &str) {
     complete.bind(output).execute(db).await.unwrap();
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn steps_and_result_are_shown_exactly_and_as_text(db: PgPool) {
     let id = queued_job(&db).await;
     let (path, hostile) = (format!("/pipeline/jobs/{id}"), "</pre><script>alert(1)</script>");
@@ -41,7 +41,7 @@ async fn steps_and_result_are_shown_exactly_and_as_text(db: PgPool) {
     assert!(!get(&db, &path).await.1.contains("<script>"));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn largest_and_deepest_values_fit_on_a_page(db: PgPool) {
     let wide = (0..30).fold(json!(vec![1; 32_000]), |inner, _| json!([inner])).to_string();
     for value in [Value::from("<".repeat(65_534)).to_string(), wide, "[".repeat(500) + &"]".repeat(500)] {

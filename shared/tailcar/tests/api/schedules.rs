@@ -72,7 +72,7 @@ fn statement_in(problem: &Value) -> &str {
     problem["advice"].as_str().unwrap().split('`').find(|part| part.starts_with("select ")).unwrap()
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn pages_list_each_schedule_once_with_the_declared_ones_first(db: PgPool) {
     execute(&db, DECLARE).await;
     store(&db, "digest", 130).await;
@@ -130,7 +130,7 @@ async fn list_has_the_last_ticks_outcome_and_shows_text_as_text(db: PgPool) {
     );
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn failing_schedule_is_named_and_the_statement_in_its_advice_removes_only_that_one(db: PgPool) {
     store_hostile(&db).await;
     store(&db, "report", 3).await;

@@ -60,7 +60,7 @@ async fn address_with_a_random_id_or_half_of_a_long_one_shows_that_job(db: PgPoo
     assert_eq!(get(&db, &format!("/pipeline/jobs/{}", "0".repeat(32))).await.0, StatusCode::NOT_FOUND);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn list_that_is_cut_by_its_limit_goes_on_without_skipping_a_job(db: PgPool) {
     fill(&db, "news", "history", 90, "{}").await.unwrap();
     let history = &format!(
@@ -134,7 +134,7 @@ async fn dead_reason_matches_in_lower_case_too(db: PgPool) {
     assert_eq!(preview["result"]["dismissed"], json!([id]));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn search_by_id_finds_a_text_in_payloads_of_any_size_and_reads_few_large_ones_at_a_time(db: PgPool) {
     let jobs = "select tailcar_enqueue_job('mail', jsonb_build_object('a', repeat('x', bytes), 'to', who))
                   from (select 'Ada', unnest('{0, 3000, 200000, 1000000}'::int[])

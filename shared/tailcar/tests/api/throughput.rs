@@ -15,7 +15,7 @@ async fn totals(db: &PgPool, destination: &str) -> (u64, u64) {
     })
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn each_success_and_failure_counts_once_whether_runs_are_missed_repeated_or_overlap(db: PgPool) {
     for status in testkit::jobs::ORDINARY_STATES {
         put_in_state(&db, &queued_job(&db).await, status).await;
@@ -51,7 +51,7 @@ async fn job_that_commits_after_its_minute_was_counted_is_counted(db: PgPool) {
     assert_eq!(totals(&db, "news").await, (1, 0));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn recording_neither_reads_nor_keeps_what_is_older_than_a_day(db: PgPool) {
     fill(&db, "news", "history", 10_000, "{}").await.unwrap();
     execute(&db, SUCCEED).await;
@@ -66,7 +66,7 @@ async fn recording_neither_reads_nor_keeps_what_is_older_than_a_day(db: PgPool) 
     assert_eq!((rows, totals(&db, "news").await), (0, (0, 0)));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn type_has_its_waits_and_run_times_apart_also_after_its_minutes_became_hours(db: PgPool) {
     for (minutes, ran_ms) in [(2, "1000"), (3, "3000"), (3, "null")] {
         let id = queued_job(&db).await;
@@ -124,7 +124,7 @@ async fn backlog_beyond_the_cap_is_measured_without_its_scheduled_jobs(db: PgPoo
     assert!(get(&db, "/pipeline").await.1.contains(">2,500</a>"));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn outdated_measurement_is_given_with_its_age_and_never_as_the_present_size(db: PgPool) {
     fill(&db, "news", "flood", 2_000, "{}").await.unwrap();
     // Most of its jobs were cancelled since.

@@ -77,7 +77,7 @@ async fn fires_the_alarm(db: &PgPool) -> bool {
     lines.iter().any(|line| line.render("test")["FailingDestinations"] == 1)
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
     for (statements, words) in [
         (&[OLD][..], "relay's schedule"),
@@ -151,13 +151,13 @@ async fn each_fault_is_one_problem_that_points_at_its_cause(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn pause_and_removal_do_not_hide_each_other(db: PgPool) {
     let problems = problems_after(&db, &[OLD, PAUSED, DECLARED, OTHER_CODE]).await;
     assert_matches!(&problems[..], [first, second] if first.contains("was removed") && second.contains("is paused"));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn advice_for_workers_names_no_part_of_a_stack(db: PgPool) {
     for (statements, words) in [
         (&[NO_STACK, OLD][..], "that a worker runs"),
@@ -174,7 +174,7 @@ async fn advice_for_workers_names_no_part_of_a_stack(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
     for statements in [
         &[RETRYING, FLOWING][..],
@@ -210,7 +210,7 @@ async fn ordinary_work_and_faults_that_are_over_are_healthy(db: PgPool) {
     assert!(page.contains("<h1>Healthy</h1>") && !page.contains(">Market<"), "{page}");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn healthy_verdict_points_at_retrying_jobs(db: PgPool) {
     for (statement, is_named) in [(SENT, false), (RETRYING, true)] {
         assert_eq!(problems_after(&db, &[statement]).await, [""; 0]);
@@ -218,7 +218,7 @@ async fn healthy_verdict_points_at_retrying_jobs(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn retry_waits_for_a_pause_unless_it_is_due_later(db: PgPool) {
     let later = "update outbox set next_attempt_at = now() + '2 hours'";
     for (statements, waits) in [
@@ -231,7 +231,7 @@ async fn retry_waits_for_a_pause_unless_it_is_due_later(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn snapshot_is_a_problem_once_it_has_outlasted_many_jobs_and_an_hour_or_jobs_are_late(db: PgPool) {
     let counted = |ago: &str, jobs: u32| {
         format!(
@@ -265,7 +265,7 @@ async fn snapshot_is_a_problem_once_it_has_outlasted_many_jobs_and_an_hour_or_jo
         .expect("the problem ends with the snapshot");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn janitor_that_has_never_run_is_missed_three_hours_after_the_upgrade(db: PgPool) {
     let reconciled = "insert into tailcar_throughput values (now(), '{}', '{}', now() - interval '20 hours')";
     for (installed, statement, problems) in

@@ -46,7 +46,7 @@ async fn carry_out(db: &PgPool, action: &str, job: &JobId) {
     report(db, &confirmation(&report(db, &json!({ "action": action, "job_ids": [job] })).await)).await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn redrive_after_a_conflict_starts_the_second_workflow_that_the_advice_warns_of(db: PgPool) {
     let kit = HandlerKit::beside(db.clone(), Starter::new(REVIEW, Service::default()));
     let first = delivered(&kit, "first").await;
@@ -62,7 +62,7 @@ async fn redrive_after_a_conflict_starts_the_second_workflow_that_the_advice_war
     assert_eq!(advice(&db).await, None);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn refused_input_starts_its_workflow_as_a_corrected_copy_and_not_by_a_redrive(db: PgPool) {
     let kit = HandlerKit::beside(db.clone(), Starter::new(REVIEW, Service::default()));
     let job = delivered(&kit, "too long").await;

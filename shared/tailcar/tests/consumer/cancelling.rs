@@ -51,7 +51,7 @@ async fn service_that_cancels_a_job_and_then_waits_for_its_row_is_no_victim(db: 
     assert_eq!(whole(&db, "select count(*) from job_failure").await, 0);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn open_cancellation_delays_no_neighbour_and_repeats_no_call_if_it_is_rolled_back(db: PgPool) {
     let (mails, writer) = (jobs(&db, 10, 8).await, Mutex::new(db.begin().await.unwrap()));
     let consumer = Consumer::new(&db, async |job| {
@@ -74,7 +74,7 @@ async fn open_cancellation_delays_no_neighbour_and_repeats_no_call_if_it_is_roll
     assert_eq!(outcomes(&db, &mails).await, ["SUCCEEDED 1"; 10]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn claimed_job_that_still_waits_for_its_start_obeys_a_cancellation_and_a_pause(db: PgPool) {
     for (statement, end) in [
         ("select tailcar_outbox.tailcar_cancel_job(job_id) from job", "CANCELLED 1"),

@@ -41,7 +41,7 @@ async fn each_job_of_a_chain_has_its_isolation_level_and_nothing_of_the_one_befo
     assert_eq!(run(&db, OWN.isolation(Isolation::RepeatableRead), &[alone; 4]).await, [DONE; 4]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_goes_wrong_anywhere_in_a_chain_costs_no_neighbour(db: PgPool) {
     create_effects(&db).await;
     for (wrong, outcome) in [

@@ -48,7 +48,7 @@ const OBSTACLES: &str = "
     end $$;
     create trigger obstacle before delete on outbox for each row execute function obstacle()";
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_cannot_be_completed_keeps_its_message_and_its_neighbour_is_done(db: PgPool) {
     execute(&db, OBSTACLES).await;
     let engine = Engine::new(

@@ -133,7 +133,7 @@ async fn message_that_cannot_be_handed_back_stays_and_comes_back_later_each_time
     assert_eq!(bench.visibility_of("locked"), Some(32));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn what_stays_in_the_way_costs_no_attempt(db: PgPool) {
     let mut script = Vec::new();
     for code in ["55P03", "40P01", "40001", "53300"] {

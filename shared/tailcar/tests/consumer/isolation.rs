@@ -56,7 +56,7 @@ async fn deferred_trigger_runs_with_the_tenant_role_and_search_path_of_its_own_j
     assert_eq!(audit, ["1 1 pg_monitor", "3 3 pg_monitor"]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn deferred_trigger_that_hangs_is_stopped_at_the_deadline_and_its_rows_never_commit(db: PgPool) {
     create_effects(&db).await;
     let hang = "create function hang() returns trigger language plpgsql
@@ -127,7 +127,7 @@ async fn handler_gets_the_isolation_level_it_chose(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_ends_its_transaction_is_dead_alone_and_its_neighbours_are_applied_once(db: PgPool) {
     create_effects(&db).await;
     let endings =

@@ -48,7 +48,7 @@ async fn calls_that_end_in_an_outage_are_recorded_after_it(db: PgPool) {
     assert_eq!(outcomes(&db, &mails).await, ["SUCCEEDED 1"; 10]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn call_whose_invocation_ends_in_an_outage_is_recorded_by_the_next(db: PgPool) {
     let (network, pool) = behind_network(&db).await;
     let mail = jobs(&db, 1, 8).await;
@@ -125,7 +125,7 @@ async fn connections_that_were_dropped_in_silence_cost_no_batch(db: PgPool) {
     assert_eq!((kept.unwrap(), consumer.calls()), (0, 1));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn query_of_a_handler_that_fails_in_the_outage_of_its_own_database_uses_no_attempt(db: PgPool) {
     let ((network, pool), failed) = (behind_network(&db).await, Notify::new());
     let mail = jobs(&db, 1, 8).await;

@@ -67,7 +67,7 @@ async fn hanging_at_once(
     seen
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn transactions_that_hang_leave_one_connection_free(db: PgPool) {
     for (connections, at_once) in [(2, 1), (4, 3), (7, 6)] {
         let pool = pool_of(&db, connections);
@@ -96,7 +96,7 @@ async fn quick_transactions_stay_on_one_connection(db: PgPool) {
     panic!("each batch has used several connections");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn jobs_that_deadlock_with_each_other_succeed_in_their_first_attempt_and_then_take_turns(db: PgPool) {
     execute(&db, ACCOUNTS).await;
     let transfer =
@@ -110,7 +110,7 @@ async fn jobs_that_deadlock_with_each_other_succeed_in_their_first_attempt_and_t
     assert!(whole(&db, TRIES).await <= 8 + 2);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn serializable_jobs_that_change_one_row_succeed_in_their_first_attempt(db: PgPool) {
     execute(&db, ACCOUNTS).await;
     let slow = format!("select nextval('try'); {}; select pg_sleep(0.3)", credit(1));

@@ -118,7 +118,7 @@ async fn handlers_of_a_test_run_connect_with_the_options_of_its_pool(db: PgPool)
     assert_eq!(whole(&db, "select count(*) from app.done").await, i64::from(expected));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_of_an_unknown_type_waits_whatever_its_age_and_one_of_an_unknown_destination_for_an_hour(
     db: PgPool,
 ) {
@@ -240,7 +240,7 @@ async fn pipeline_that_cannot_work_says_why_before_it_starts(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn periodic_jobs_run_and_none_before_its_tick(db: PgPool) {
     let pipeline = mailer().every("CRON_TZ=Asia/Seoul * * * * * *", Mail);
 
@@ -281,7 +281,7 @@ async fn test_kit_runs_a_scheduled_job_only_when_it_is_named(db: PgPool) {
     kit.assert_succeeded(&job).await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn local_run_records_its_throughput(db: PgPool) {
     const RECORDED: &str = "select coalesce(sum((succeeded -> 'work')::int), 0) from tailcar_throughput";
     add(&db, [Mail, Mail]).await;

@@ -20,7 +20,7 @@ async fn jobs_share_a_transaction_only_if_their_handler_opts_in(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn shared_transaction_that_is_a_second_old_takes_no_further_job(db: PgPool) {
     create_effects(&db).await;
 

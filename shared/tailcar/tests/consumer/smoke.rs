@@ -34,7 +34,7 @@ mod needs_session {
         assert!(of_server["allowed"].as_i64() > Some(9), "{of_server}");
     }
 
-    #[testkit::test(OwnSchema)]
+    #[testkit::test(OwnSchema, medium)]
     async fn smoke_jobs_succeed_without_the_handler_and_are_removed_without_a_trace(db: PgPool) {
         let options = testkit::pools::login(&db, "operator").await;
         let operator_db = PgPoolOptions::new().max_connections(1).connect_with(options).await.unwrap();

@@ -83,7 +83,7 @@ async fn jobs_wait_out_a_pause_in_the_outbox_and_are_due_as_soon_as_it_ends(db: 
     assert_eq!((whole(&db, RENEWED).await, due().await), (3, 3));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn only_attempt_does_not_start_without_nearly_all_of_the_time(db: PgPool) {
     let single = jobs(&db, 3, 1).await;
     let consumer = Consumer::new(&db, async |_| {
@@ -113,7 +113,7 @@ async fn only_attempt_counts_once_it_has_begun_whatever_stops_it(db: PgPool) {
     assert_eq!(outcomes(&db, &single).await, ["ATTEMPTS_EXHAUSTED 1", "SUCCEEDED 1", "ATTEMPTS_EXHAUSTED 1"]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_must_run_alone_goes_first_after_slow_neighbours_have_left_it_no_time(db: PgPool) {
     let single = jobs(&db, 1, 1).await.remove(0);
     let consumer = Consumer::new(&db, async |job| if job == single { Ok(()) } else { pending().await });
@@ -125,7 +125,7 @@ async fn job_that_must_run_alone_goes_first_after_slow_neighbours_have_left_it_n
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn jobs_that_were_cut_off_together_keep_their_attempts_and_then_run_alone_and_fewer_run_at_once(
     db: PgPool,
 ) {

@@ -51,7 +51,7 @@ async fn connection_is_kept_until_it_turns_read_only_or_dies(db: PgPool) {
     execute(&function, WRITE).await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn check_takes_no_more_round_trips_than_a_ping(db: PgPool) {
     let pinged =
         round_trips(&db, |options| PgPoolOptions::new().max_connections(1).connect_lazy_with(options));

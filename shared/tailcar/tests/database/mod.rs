@@ -86,7 +86,7 @@ async fn tls_connection_that_was_dropped_in_silence_gives_its_place_to_a_new_one
     );
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn function_works_on_no_event_before_the_schema_is_new_enough(db: PgPool) {
     let url = sqlx::ConnectOptions::to_url_lossy(&*db.connect_options()).to_string();
     let postgres = postgres(&settings(url, Tls::AsUrl)).unwrap();

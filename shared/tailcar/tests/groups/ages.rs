@@ -140,7 +140,7 @@ impl Outbox {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn long_job_is_no_problem_and_fires_no_alarm_until_it_stops_advancing(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let step =

@@ -83,7 +83,7 @@ async fn job_that_expires_before_its_late_commit_ends_although_its_group_is_full
     assert_eq!(outbox.state("a1").await, "EXPIRED");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn bookmark_that_is_lost_or_wrong_breaks_no_limit_and_hides_no_job(db: PgPool) {
     let outbox = with_bookmarks(db, Limit::concurrency(1)).await;
     outbox.limit(&[Limit::concurrency(1), Limit::group_rate(2, HOUR)]).await;

@@ -31,7 +31,7 @@ async fn enqueue(tx: &mut PgConnection, keys: &[String]) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn jobs_run_in_the_order_of_the_commits_and_then_of_their_transaction(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     for group in ["a", ""] {

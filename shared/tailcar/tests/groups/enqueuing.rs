@@ -16,7 +16,7 @@ async fn by_sql(db: &PgPool, sql: &'static str, group: Option<&str>, key: &str) 
     sqlx::query_scalar(sql).bind(group).bind(key).fetch_one(db).await.map_err(|error| error.to_string())
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn every_way_to_enqueue_joins_the_same_group_whatever_its_name(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     for name in ["acme", " ", "'; drop table job; --", "{\"a\",NULL}\\\n<b>", &"🚃".repeat(256)] {

@@ -19,7 +19,7 @@ async fn cancelling(outbox: &Outbox, key: &str) -> Transaction<'static, Postgres
     writer
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn backlog_takes_a_quota_no_faster_than_workers_take_its_jobs(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(50, HOUR)], &[]).await;
     outbox.enqueue(jobs("a", 1..=60)).await;
@@ -73,7 +73,7 @@ async fn pause_that_waits_for_a_writer_holds_up_no_other_group(db: PgPool) {
     assert_eq!(end.unwrap(), give_back::ClaimEnd::Lost);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn locked_job_holds_up_its_group_only_if_that_runs_in_order(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for wait in [Duration::ZERO, HOUR] {
@@ -93,7 +93,7 @@ async fn locked_job_holds_up_its_group_only_if_that_runs_in_order(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn rate_goes_on_beside_a_locked_job_which_then_needs_a_new_turn(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let (of_all, of_group) = (Limit::destination_rate(1, HOUR), Limit::group_rate(1, HOUR));

@@ -37,7 +37,7 @@ async fn oldest_minutes(outbox: &Outbox) -> u64 {
     gauges::unfinished(&outbox.db).await.unwrap().iter().map(|jobs| jobs.oldest.as_secs() / 60).max().unwrap()
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn page_of_a_job_says_which_limit_it_waits_for(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for (limit, reason, waits_for) in [
@@ -76,7 +76,7 @@ async fn retry_in_a_group_shows_its_real_time_and_the_pause_names_its_job(db: Pg
     );
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn waiting_by_a_limit_is_neither_stalled_nor_old_nor_unsent(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for limit in [
@@ -101,7 +101,7 @@ async fn waiting_by_a_limit_is_neither_stalled_nor_old_nor_unsent(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn overdue_retry_is_stalled_unless_a_limit_holds_it(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order(), Limit::group_rate(1, 9 * HOUR)], &["a1", "a2"]).await;
     outbox.send().await;
@@ -133,7 +133,7 @@ async fn new_and_scheduled_jobs_that_nobody_admits_are_stalled(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn long_group_hides_no_other_job_from_the_gauges_or_the_retries(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     outbox.enqueue((0..2_100).map(|number| job(&format!("a{number}")))).await;
@@ -154,7 +154,7 @@ async fn long_group_hides_no_other_job_from_the_gauges_or_the_retries(db: PgPool
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn group_behind_a_dead_job_is_a_problem_and_comes_before_the_longest(db: PgPool) {
     let outbox =
         Outbox::new(db, &[Limit::in_order()], &["short1", "short2", "long1", "long2", "long3", "last1"])
@@ -181,7 +181,7 @@ async fn group_behind_a_dead_job_is_a_problem_and_comes_before_the_longest(db: P
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn list_of_a_group_has_its_jobs_in_order_behind_any_number_of_others(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["b1"]).await;
     outbox.enqueue((0..5_100).map(|number| job(&format!("a{number}")))).await;
@@ -214,7 +214,7 @@ async fn action_on_the_list_of_a_group_leaves_other_groups_alone(db: PgPool) {
     assert!(String::from_utf8_lossy(&preview).contains("Cancel 2 jobs?"));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn group_that_stays_paused_is_a_problem_although_others_succeed(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["a1", "a2"]).await;
     outbox.send().await;
@@ -230,7 +230,7 @@ async fn group_that_stays_paused_is_a_problem_although_others_succeed(db: PgPool
     assert!(get(&outbox, "/pipeline").await.contains("has paused the group &quot;a&quot;"));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_behind_one_that_is_locked_before_its_turn_names_the_lock(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2"]).await;
     outbox.elapse(16).await;
@@ -248,7 +248,7 @@ async fn job_behind_one_that_is_locked_before_its_turn_names_the_lock(db: PgPool
     holder.rollback().await.unwrap();
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn wait_of_a_job_without_a_group_counts_as_lateness_and_that_of_a_group_does_not(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for limit in [Limit::concurrency(1), Limit::group_rate(1, HOUR)] {

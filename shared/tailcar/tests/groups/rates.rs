@@ -9,7 +9,7 @@ use tailcar::relay::{Relay, Settings};
 
 use crate::groups::outbox::{HOUR, NONE, Outbox, SYNC, job, jobs};
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn no_span_of_a_period_has_more_admissions_than_the_rate(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::group_rate(3, HOUR)], &["a1", "a2"]).await;
     assert_eq!(outbox.drain().await, ["a1", "a2"]);
@@ -46,7 +46,7 @@ async fn no_more_than_one_period_gathers_while_the_consumer_is_away(db: PgPool) 
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn groups_and_jobs_without_one_share_the_rate_of_their_destination_in_turn(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::destination_rate(1, HOUR)], &["a1", "a2", "a3", "a4"]).await;
     let mut done = outbox.drain().await;
@@ -89,7 +89,7 @@ async fn burst_without_groups_starts_at_the_first_admission(db: PgPool) {
     assert_eq!(outbox.send().await, ["1", "2"]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn jobs_of_the_smoke_test_pass_a_limit_that_is_used_up(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for limit in [Limit::destination_rate(1, HOUR), Limit::group_rate(1, HOUR), Limit::concurrency(1)] {

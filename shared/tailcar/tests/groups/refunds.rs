@@ -22,7 +22,7 @@ fn both_rates(jobs: u32) -> [Limit; 2] {
     [Limit::group_rate(jobs, 24 * HOUR), Limit::destination_rate(jobs, 48 * HOUR)]
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn lost_admission_is_given_back_once_unless_its_job_has_started(db: PgPool) {
     let outbox = Outbox::new(db, &both_rates(2), &[]).await;
     for loss in LOSSES {

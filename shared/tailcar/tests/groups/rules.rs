@@ -83,7 +83,7 @@ async fn order_is_that_of_the_list_and_holds_through_a_retry(db: PgPool) {
     outbox.assert_tidy().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_is_not_due_holds_and_merges_nothing(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for (group, rule) in [("a", Limit::in_order()), ("b", Limit::latest(HOUR / 60, HOUR))] {
@@ -216,7 +216,7 @@ async fn nothing_is_merged_into_a_job_that_is_being_cancelled(db: PgPool) {
     assert_eq!(outbox.send().await, ["a1"]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn more_jobs_than_one_statement_merges_still_become_one(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::latest(HOUR, HOUR)], &[]).await;
     outbox.enqueue((1..=1_100).map(|number| job(&format!("a{number}")))).await;

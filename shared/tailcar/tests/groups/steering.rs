@@ -40,7 +40,7 @@ async fn arrange(outbox: &Outbox, state: &str) {
     assert_eq!(outbox.send().await, NONE);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_is_cancelled_or_deleted_in_any_state_lets_its_group_go_on(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     for state in ["parked", "sent", "running", "retrying", "pausing", "dead"] {
@@ -53,7 +53,7 @@ async fn job_that_is_cancelled_or_deleted_in_any_state_lets_its_group_go_on(db: 
     outbox.assert_tidy().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_is_moved_to_later_lets_its_group_go_on_and_then_runs(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     for state in ["parked", "sent", "retrying", "pausing"] {
@@ -66,7 +66,7 @@ async fn job_that_is_moved_to_later_lets_its_group_go_on_and_then_runs(db: PgPoo
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn running_a_job_now_ends_its_own_wait_and_passes_no_limit(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     for state in ["parked", "sent", "retrying", "pausing"] {
@@ -173,7 +173,7 @@ async fn parked_job_expires_on_time_without_a_message_and_retention_removes_it(d
     outbox.assert_tidy().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn paused_destination_admits_nothing_and_no_repair_sends_a_parked_job(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::group_rate(1, 10 * HOUR)], &["a1", "a2"]).await;
     let order =

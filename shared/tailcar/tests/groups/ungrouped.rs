@@ -10,7 +10,7 @@ use tailcar::{Limit, Payload};
 
 use crate::groups::outbox::{HOUR, Index, NONE, Outbox, SYNC, Sync, job, jobs};
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn each_limit_counts_them_together_and_apart_from_any_group(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let latest = Limit::latest(Duration::ZERO, Duration::ZERO);

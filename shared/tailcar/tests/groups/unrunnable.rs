@@ -53,7 +53,7 @@ fn each_limit() -> [Limit; 5] {
     ]
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn unrunnable_job_is_a_problem_whatever_limit_it_waits_for(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     for limit in each_limit() {
@@ -72,7 +72,7 @@ async fn unrunnable_job_is_a_problem_whatever_limit_it_waits_for(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn debouncing_hides_no_release_that_cannot_run_a_groups_jobs(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::latest(MINUTE, 10 * MINUTE)], &[]).await;
     for number in 0..4 {
@@ -111,7 +111,7 @@ async fn single_unrunnable_job_fires_the_alarm_once_it_blocks_an_ordered_group(d
     assert_eq!(outbox.drain().await, ["a1", "a2"], "it has kept its place");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_behind_unrunnable_ones_runs_once_each_of_them_has_been_tried(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let rates = [(Limit::group_rate(1, MINUTE), "a"), (Limit::destination_rate(1, MINUTE), "")];

@@ -171,7 +171,7 @@ async fn make_move(outbox: &Outbox, model: &mut Model, job: usize, choice: u32) 
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn parents_parts_and_steps_follow_the_model_through_any_sequence_of_moves(db: PgPool) {
     let setting = |name, default| std::env::var(name).map_or(default, |text| text.parse().unwrap());
     let (outbox, first) = (Outbox::new(db, &[], &[]).await, setting("MODEL_SEED", 0));

@@ -156,7 +156,7 @@ async fn success_during_a_pause_does_not_end_it_but_shortens_the_next(db: PgPool
 }
 
 /// A worker records the outcomes of a batch in any order, and may do so in one transaction.
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn pause_does_not_double_after_a_success_in_whichever_order_refusal_and_success_are_recorded(
     db: PgPool,
 ) {

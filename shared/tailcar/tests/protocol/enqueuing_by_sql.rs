@@ -9,7 +9,7 @@ use testkit::windows::{first_minute, opened};
 
 use crate::protocol::identities::{Quoted, cases, escaped, plain};
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn ids_are_the_same_byte_for_byte_however_the_identity_is_written(db: PgPool) {
     let cases = cases();
     let ways: [(Quoted, &str); 3] = [(plain, ""), (plain, " \n\t"), (escaped, "")];
@@ -41,7 +41,7 @@ async fn rows(tx: &mut PgConnection) -> Value {
     rows.fetch_one(tx).await.unwrap()
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn rows_are_those_of_the_rust_call(db: PgPool) {
     let window = opened(&db, first_minute()).await;
     let start = window.start.to_rfc3339();
@@ -203,7 +203,7 @@ async fn faulty_identity_among_many_is_shown(db: PgPool) {
     assert_eq!(detail, Some(r#"It is the identity {"n":1.5} of a job of type "mail"."#));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn payload_is_refused_by_rust_as_by_sql(db: PgPool) {
     const MAIL: JobType = JobType::new("mail");
     let text_of = |length: usize| json!({ "text": "x".repeat(length - r#"{"text":""}"#.len()) });

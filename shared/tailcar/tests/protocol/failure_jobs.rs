@@ -199,7 +199,7 @@ async fn jobs_that_expire_in_one_statement_get_one_failure_job_each(db: PgPool) 
     assert_eq!((whole(&db, pairs).await, whole(&db, "select count(*) from outbox").await), (500, 500));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn statement_that_ends_large_jobs_without_a_claim_leaves_some_to_the_next(db: PgPool) {
     declare(&db).await;
     // Otherwise the parked jobs that are left would be admitted.

@@ -92,7 +92,7 @@ async fn job_gets_what_it_omits_from_its_type_or_else_a_day_of_retries(db: PgPoo
     );
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_without_a_type_outlasts_an_outage_of_a_day(db: PgPool) {
     enqueue(&db, "'unknown'").await;
     let attempt = "select state

@@ -101,7 +101,7 @@ impl Move {
 }
 
 /// The first move stays uncommitted until the second has ended or waits for it.
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_is_in_exactly_one_table_after_any_two_moves_at_the_same_moment(db: PgPool) {
     const WAITING: &str = "select count(*) from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
     // A redrive commits its own transaction, so it can only come second.

@@ -113,7 +113,7 @@ async fn job_for(db: &PgPool, step: Move, status: JobStatus) -> JobId {
     id
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn move_without_a_claim_goes_where_the_table_says_from_every_state(db: PgPool) {
     for step in Move::ALL {
         for from in testkit::jobs::ORDINARY_STATES {
@@ -150,7 +150,7 @@ async fn live_lease_stops_every_move_but_its_holders(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn message_or_event_of_an_older_generation_moves_nothing(db: PgPool) {
     for step in [Move::Expire, Move::Exhaust, Move::Refuse] {
         for from in [JobStatus::Pending, JobStatus::Retry, JobStatus::Claimed] {

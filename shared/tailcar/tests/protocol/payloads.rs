@@ -76,7 +76,7 @@ async fn refusal_has_its_reason_leaves_the_transaction_usable_and_is_permanent(d
     prices(&[1.0]).enqueue(&mut tx).await.unwrap();
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn rust_and_sql_accept_the_same_sizes(db: PgPool) {
     let padded = |content: &Value, bytes: usize| {
         let length = json!({ "content": content, "pad": "" }).to_string().len();
@@ -137,7 +137,7 @@ async fn large_job_is_neither_claimed_nor_ended_in_a_batch_and_arrives_whole_whe
     assert!(arrived == largest.payload, "the payload has changed");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn many_large_payloads_are_written_in_several_statements(db: PgPool) {
     let count_statements = "create table statement ();
                             create function count_statement() returns trigger language plpgsql set search_path from current

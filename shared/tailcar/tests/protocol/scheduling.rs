@@ -89,7 +89,7 @@ async fn time_in_the_past_is_now_and_one_beyond_the_calendar_is_refused(db: PgPo
     assert!(call(&db, "enqueue_job('reminder', run_at => 'infinity')").await.contains("after the year 9999"));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn scheduled_jobs_count_in_no_gauge_and_more_of_them_cost_nothing_more(db: PgPool) {
     remind(&db, "due", Utc::now()).await;
     let (mut connection, mut costs) = (db.acquire().await.unwrap(), Vec::new());

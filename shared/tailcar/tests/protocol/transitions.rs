@@ -96,7 +96,7 @@ async fn claim_leaves_a_live_lease_alone(db: PgPool) {
     assert_eq!(row(&db, &id).await, before);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn move_out_of_claimed_happens_from_no_other_state(db: PgPool) {
     for leave in Leave::ALL {
         for from in testkit::jobs::ORDINARY_STATES {

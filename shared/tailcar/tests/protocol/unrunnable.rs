@@ -96,7 +96,7 @@ async fn three_jobs_without_a_handler_for_five_minutes_are_failing_unless_their_
     assert!(!is_failing().await);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn many_unrunnable_jobs_return_a_few_at_a_time(db: PgPool) {
     execute(&db, "select tailcar_enqueue_job('fax') from generate_series(1, 1000)").await;
 

@@ -52,7 +52,7 @@ async fn overlapping_batches_store_each_message_once_and_in_the_order_of_its_gro
     assert_eq!(texts(&db, IDS_IN_ORDER).await, ids);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn repeat_changes_no_job_and_waits_for_no_lock(db: PgPool) {
     let orders = queue("q");
     orders.store(&db, &[message("1", "first"), message("1", "\0"), message("2", "first")]).await.unwrap();
@@ -97,7 +97,7 @@ async fn message_that_the_database_refuses_holds_back_only_the_rest_of_its_group
     assert_eq!(queue("q").store(&db, &batch).await.unwrap_err().positions, [1]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn unstorable_message_is_kept_whole_and_blocks_its_group_until_it_is_dismissed(db: PgPool) {
     execute(&db, IN_ORDER).await;
     let (too_long, longest, with_nul) =

@@ -66,7 +66,7 @@ async fn entry_in_neither_list_counts_as_not_sent(db: PgPool) {
     assert_eq!(relay.sender().count(&url(NEWS)), 3);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn blame_by_the_queue_kills_no_event_when_the_code_says_otherwise(db: PgPool) {
     fill(&db, NEWS, "a", 3, "{}").await.unwrap();
     let relay = relay(&db);

@@ -128,7 +128,7 @@ async fn no_transaction_is_open_while_a_message_is_sent(db: PgPool) {
     assert_eq!(report.published, 100);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn relay_whose_time_is_up_marks_what_it_sent_and_leaves_the_rest(db: PgPool) {
     fill(&db, NEWS, "a", 2_000, "{}").await.unwrap();
     let slow = Settings { in_flight: 1, ..settings(&[NEWS]) };

@@ -77,7 +77,7 @@ async fn later_job_keeps_it_only_if_the_next_scheduled_run_may_be_too_late(db: P
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn parked_job_keeps_it_only_while_its_turn_is_near(db: PgPool) {
     for (limit, group, end, keeps) in [
         (Limit::in_order(), Some("a"), JobStatus::Claimed, [true; 2]),

@@ -86,7 +86,7 @@ async fn event_that_fails_holds_back_the_later_ones_of_its_key_and_no_others(db:
     assert!(taken(&relay).iter().all(|entry| entry.group_id.as_deref() == Some(&entry.body[..1])));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn keys_with_long_backlogs_leave_other_keys_their_turn(db: PgPool) {
     let backlog = "select tailcar_publish('bookings.fifo', key || number, ordering_key => key)
                      from unnest(array['a', 'b']) as key, generate_series(1, 520) as number order by key, number";

@@ -25,7 +25,7 @@ async fn lane_is_free_after_a_drain_and_nothing_is_sent_twice(db: PgPool) {
     );
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn overlapping_invocations_hand_the_lane_over_and_send_each_event_once(db: PgPool) {
     let short = Settings { linger: Duration::from_millis(500), ..settings(&[NEWS]) };
     let long = Settings { linger: Duration::from_secs(3), ..settings(&[NEWS]) };

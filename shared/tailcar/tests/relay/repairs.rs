@@ -80,7 +80,7 @@ async fn slower_transactions_event_arrives_last_with_a_higher_sequence_and_its_o
     assert!(attribute("tailcar_sequence").is_sorted_by_key(|number| number.parse::<i64>().unwrap()));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn slow_redrives_keep_the_order_and_the_rate(db: PgPool) {
     publish(&db, "k", 1, 20).await;
     bury(&db).await;
@@ -129,7 +129,7 @@ async fn new_event_does_not_overtake_a_slow_redrive(db: PgPool) {
     assert_received(&relay, "quiet", [1]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn portions_go_by_sequence_whenever_their_events_died(db: PgPool) {
     publish(&db, "k", 1, 300).await;
     bury(&db).await;
@@ -159,7 +159,7 @@ async fn redrive_includes_the_earlier_dead_events_of_the_key_unless_they_were_di
     assert_eq!(bodies(&relay), ["1", "3", "4"]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn event_behind_more_dead_ones_than_a_redrive_takes_is_left_for_the_next(db: PgPool) {
     let ids = publish(&db, "k", 1, 1_002).await;
     bury(&db).await;
@@ -264,7 +264,7 @@ async fn publisher_that_advanced_the_sequence_keeps_no_lock_for_others_to_wait_f
     impatient.close().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn event_that_is_always_refused_frees_its_key_and_can_be_dismissed(db: PgPool) {
     let ids = publish(&db, "k", 1, 5).await;
     let relay = relay(&db);
@@ -283,7 +283,7 @@ async fn event_that_is_always_refused_frees_its_key_and_can_be_dismissed(db: PgP
     );
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_whose_message_is_always_refused_is_dead_only_once_its_queue_accepts_others(db: PgPool) {
     let bad = Message::new(NEWS, queued_job(&db).await, 0).to_body();
     let relay = fixtures::relay(&db);

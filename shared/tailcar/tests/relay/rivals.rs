@@ -62,7 +62,7 @@ impl Sender for Rival {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_an_open_transaction_has_cancelled_delays_no_other_and_is_sent_after_a_rollback(db: PgPool) {
     let (cancelled, _other) = (queued_job(&db).await, queued_job(&db).await);
     let mut tx = db.begin().await.unwrap();
@@ -78,7 +78,7 @@ async fn job_that_an_open_transaction_has_cancelled_delays_no_other_and_is_sent_
     assert!(relay.sender().taken(&url(NEWS))[1].body.contains(cancelled.as_str()));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_is_cancelled_while_it_is_sent_is_not_sent_again_unless_that_is_rolled_back(db: PgPool) {
     let (cancelled, _other) = (queued_job(&db).await, queued_job(&db).await);
     let relay = Rival::relay(&db, &cancelled, None);
@@ -95,7 +95,7 @@ async fn job_that_is_cancelled_while_it_is_sent_is_not_sent_again_unless_that_is
     );
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn claim_that_comes_before_the_mark_causes_no_second_message(db: PgPool) {
     for status in [JobStatus::Claimed, JobStatus::Retry, JobStatus::Succeeded, JobStatus::Dead] {
         execute(&db, "delete from job").await;

@@ -121,7 +121,7 @@ async fn lane_in_trouble_sends_one_probe_and_flows_at_once_when_it_is_well(db: P
     assert_eq!(number(&db, "select max(send_failures)::bigint from outbox").await, 0);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn lane_in_trouble_is_tried_again_while_lingering_until_everything_flowed(db: PgPool) {
     fill(&db, NEWS, "a", 50, "{}").await.unwrap();
     let backoff = Backoff { base: Duration::from_millis(20), cap: Duration::from_millis(50) };
@@ -138,7 +138,7 @@ async fn lane_in_trouble_is_tried_again_while_lingering_until_everything_flowed(
 }
 
 /// The queue refuses any call that contains the oldest events, without a clear reason.
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn events_that_fail_every_call_they_are_in_do_not_block_their_lane(db: PgPool) {
     fill_events(&db, NEWS, 12, "bad").await.unwrap();
     fill_events(&db, NEWS, 100, "good").await.unwrap();

@@ -8,7 +8,7 @@ use testkit::number::whole;
 
 use crate::repair::fixtures::{message, order, put, relay};
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn deleted_job_can_be_enqueued_and_redriven_again(db: PgPool) {
     sqlx::query("select tailcar_publish('mail', 'belongs to no job')").execute(&db).await.unwrap();
     for deletion in ["delete from job", "truncate job cascade", "delete from job"] {
@@ -25,7 +25,7 @@ async fn deleted_job_can_be_enqueued_and_redriven_again(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn upgrade_frees_the_ids_of_jobs_that_were_deleted_before_it(db: PgPool) {
     crate::repair::fixtures::first_release(&db).await;
     queued(&db, &new_job("deleted")).await;

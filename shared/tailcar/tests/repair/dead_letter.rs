@@ -109,7 +109,7 @@ async fn job_under_a_live_lease_is_left_alone_until_the_lease_ends(db: PgPool) {
     assert_eq!(message(&db, &job_id).await.unwrap().1, 0);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_locked_by_somebody_is_looked_at_again_later(db: PgPool) {
     for locking in ["select tailcar_cancel_job($1)", "select from outbox where job_id = $1 for update"] {
         let job_id = job(&db, locking).await;
@@ -177,7 +177,7 @@ async fn redrive_that_commits_after_the_receive_supersedes_the_message(db: PgPoo
 }
 
 /// Runs many random interleavings. Whichever of the two comes first, the redriven job is not changed.
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn redrive_at_the_same_moment_begins_its_life_untouched(db: PgPool) {
     for nth in 0..60 {
         let job_id = job_in(&db, &nth.to_string(), JobStatus::Dead).await;

@@ -129,7 +129,7 @@ async fn evidence_of_a_message_goes_when_nobody_has_seen_it_for_the_retention(db
     assert_eq!(count(&db, "select min(message_id)::bigint from quarantined_message").await, 34);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn janitors_at_the_same_moment_remove_each_row_once(db: PgPool) {
     for _ in 0..40 {
         old_job(&db, JobStatus::Succeeded, 36).await;

@@ -118,7 +118,7 @@ async fn reconciler_that_meets_an_uncommitted_wake_up_leaves_it_alone(db: PgPool
     assert!(requeued(&db).await.is_empty());
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn consumers_down_for_a_day_get_few_messages_a_job(db: PgPool) {
     for name in 0..3 {
         job(&db, &name.to_string()).await;
@@ -265,7 +265,7 @@ mod long {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn message_in_a_long_backlog_is_sent_again_only_after_a_purge_and_then_within_minutes(db: PgPool) {
     let mut waiting = Vec::new();
     for number in 0..50 {

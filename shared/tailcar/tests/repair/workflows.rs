@@ -130,7 +130,7 @@ async fn refusal_after_a_start_that_may_have_succeeded_keeps_the_workflows_id(db
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn upgrade_keeps_the_last_workflow_that_the_first_release_may_have_started(db: PgPool) {
     first_release(&db).await;
     let redriven_twice = async |name| {

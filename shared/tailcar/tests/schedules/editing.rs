@@ -172,7 +172,7 @@ async fn sql_raises_with_the_invalid_argument_as_its_column(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn test_kit_fires_one_tick_after_another_whose_handler_sees_it_whatever_the_key(db: PgPool) {
     let ticks = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
     let seen = std::sync::Arc::clone(&ticks);

@@ -5,7 +5,7 @@ use testkit::locks::wait_for_waiting;
 
 use super::fixtures::*;
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn open_transaction_holds_up_only_the_schedules_that_it_has_changed_and_loses_none_of_their_ticks(
     db: PgPool,
 ) {
@@ -81,7 +81,7 @@ async fn host_that_has_read_a_schedule_before_an_edit_enqueues_none_of_its_old_t
     assert_eq!(jobs(&db).await, ["1 queued", "1 queued", "1 queued", "2 scheduled"]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn host_that_wakes_up_after_another_has_done_its_work_repeats_nothing(db: PgPool) {
     declare(&db).await;
     set(&db, "acme", &hourly(), 1).await;
@@ -108,7 +108,7 @@ async fn stall_inserts(db: &PgPool) -> sqlx::Transaction<'static, sqlx::Postgres
     db.begin_with("begin; select pg_advisory_xact_lock(7)").await.unwrap()
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn removal_that_waits_for_a_host_cancels_what_that_has_enqueued(db: PgPool) {
     declare(&db).await;
     set(&db, "acme", &hourly(), 1).await;
@@ -127,7 +127,7 @@ async fn removal_that_waits_for_a_host_cancels_what_that_has_enqueued(db: PgPool
     assert_eq!(jobs(&db).await, ["1 cancelled"]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn host_that_loses_its_connection_halfway_leaves_the_tick_to_the_next_and_blames_no_schedule(
     db: PgPool,
 ) {

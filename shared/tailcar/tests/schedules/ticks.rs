@@ -27,7 +27,7 @@ async fn job_has_the_values_of_its_schedule_and_type_and_is_due_at_its_tick(db: 
     assert_eq!((schedule.next_tick, schedule.last_tick), (Some(tick), None));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn each_tick_gets_one_job_however_many_hosts_overlap_and_none_again_once_it_is_removed(db: PgPool) {
     declare(&db).await;
     set_many(&db, 1_200, &hourly()).await;

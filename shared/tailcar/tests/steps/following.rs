@@ -34,7 +34,7 @@ async fn invocation_starts_no_step_that_it_cannot_finish_and_leaves_the_job_a_ne
     assert_eq!((kept, &*text(&db, left).await), (0, "PENDING t t t"));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn steps_do_not_keep_a_job_of_their_batch_waiting_until_the_invocation_ends(db: PgPool) {
     let jobs = [
         enqueue(&db, ENDLESS).await,
@@ -55,7 +55,7 @@ async fn steps_do_not_keep_a_job_of_their_batch_waiting_until_the_invocation_end
     assert_eq!(text(&db, left).await, "PENDING, PENDING");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn worker_with_one_slot_follows_steps_for_a_while_and_then_lets_a_waiting_job_run(db: PgPool) {
     let (endless, short) = (enqueue(&db, ENDLESS).await, enqueue(&db, Import { pages: 1 }).await);
     let steps_before = Arc::new(AtomicU32::new(0));

@@ -134,7 +134,7 @@ async fn rows_of_each_step_are_written_once_in_a_worker(db: PgPool) {
     Box::pin(rows_are_written_once(Host::Worker, &db)).await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn cancellation_stops_the_running_step_and_a_restored_job_resumes_at_its_checkpoint(db: PgPool) {
     create_pages(&db).await;
     for host in [Host::Lambda, Host::Worker] {
@@ -186,7 +186,7 @@ async fn roll_back_to(host: Host, db: &PgPool, old_release: impl Handler + 'stat
     assert_imported(db, &job, "a rollback").await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn release_that_cannot_read_a_checkpoint_never_starts_its_job_afresh(db: PgPool) {
     create_pages(&db).await;
     for host in [Host::Lambda, Host::Worker] {
@@ -198,7 +198,7 @@ async fn release_that_cannot_read_a_checkpoint_never_starts_its_job_afresh(db: P
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn each_step_has_its_own_attempts_and_idempotency_key(db: PgPool) {
     for host in [Host::Lambda, Host::Worker] {
         let (job, keys) = (enqueue(&db, Import { pages: 3 }).await, Arc::new(Mutex::new(Vec::new())));
@@ -216,7 +216,7 @@ async fn each_step_has_its_own_attempts_and_idempotency_key(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn finish_statement_commits_a_step_in_the_transaction_of_the_handler(db: PgPool) {
     create_pages(&db).await;
     for host in [Host::Lambda, Host::Worker] {

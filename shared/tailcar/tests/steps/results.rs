@@ -115,7 +115,7 @@ impl Steps for Grow {
     type Checkpoint = String;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn checkpoint_of_the_largest_size_commits_and_one_byte_more_rolls_its_step_back(db: PgPool) {
     create_pages(&db).await;
     let grow = async |tx: &mut PgConnection, job: Job<Grow>| -> Result<Step<String>, Failed> {

@@ -35,7 +35,7 @@ fn beside(db: &PgPool, service: &Arc<Service>, url: &str) -> Running {
     )
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_from_sqs_that_lasts_many_leases_runs_once_and_its_message_is_deleted(db: PgPool) {
     let ((url, queue, relay), service) = (stack(&db).await, Service::silent());
     add(&db, Call {}, 1).await;
@@ -63,7 +63,7 @@ impl Steps for Pages {
     type Checkpoint = u32;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_from_sqs_takes_each_of_its_steps_once_and_leaves_no_message(db: PgPool) {
     let (url, queue, relay) = stack(&db).await;
     execute(&db, "create table public.page (number bigint)").await;
@@ -98,7 +98,7 @@ async fn queue_that_does_not_exist_makes_the_worker_unhealthy_but_does_not_end_i
     worker.stop().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn worker_stands_by_while_a_relay_runs_and_then_finds_what_that_has_sent(db: PgPool) {
     let ((.., relay), service) = (stack(&db).await, Service::quick());
     let worker = Running::spawn(service.worker(&db).lease(LEASE));

@@ -74,7 +74,7 @@ async fn worker_with_a_cycle_of_failure_jobs_does_not_start_and_names_the_line(d
     );
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn job_that_nobody_claims_expires_and_its_failure_job_runs(db: PgPool) {
     execute(&db, "create table death (job_id text, reason text)").await;
     let snoozed = "select tailcar_enqueue_job('call', destination => 'calls', max_age => '1 s');

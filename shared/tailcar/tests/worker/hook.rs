@@ -45,7 +45,7 @@ async fn behave(tx: &mut PgConnection, job: Job<Once>) -> anyhow::Result<()> {
     Ok(())
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn hook_surrounds_its_own_job_sees_how_it_ends_and_changes_nothing_in_a_worker_or_a_batch(db: PgPool) {
     const ENDS: [&str; 5] = [
         "commit fails: error returned from database: duplicate key",

@@ -2,7 +2,7 @@
 
 use super::fixtures::*;
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn large_jobs_beyond_the_bytes_stay_unclaimed_and_hold_up_no_small_job(db: PgPool) {
     // Fifteen numbers of this length take little time to enqueue, and 1,965,000 bytes in a consumer.
     let large = "select tailcar_enqueue_job('call', jsonb_build_object('numbers', array_fill(1e131000, '{15}')), destination => 'calls')

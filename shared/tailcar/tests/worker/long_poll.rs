@@ -29,7 +29,7 @@ async fn one_call_waits_until_a_job_of_its_destinations_is_committed_and_a_secon
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn worker_waits_in_the_database_after_a_job_unless_that_would_take_its_only_connection(db: PgPool) {
     let is_waiting = "select count(*) > 0 from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'";
     let jobs =

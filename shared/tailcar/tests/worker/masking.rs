@@ -57,14 +57,14 @@ async fn check(db: &PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn worker_masks_the_urls_of_an_error_before_it_stores_or_logs_it(db: PgPool) {
     let worker = Running::spawn(Worker::new(pool(&db, 3), pipeline));
     check(&db).await;
     worker.stop().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn consumer_masks_the_urls_of_an_error_before_it_stores_or_logs_it(db: PgPool) {
     pipeline().run_until(&db, Box::pin(check(&db))).await.unwrap();
 }

@@ -71,7 +71,7 @@ fn limited_worker(db: &PgPool, service: &Arc<Service>, failure: Option<Report>, 
     foreign::worker(pool(db, 4), description.to_string(), Arc::new(processes))
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn jobs_behind_slow_ones_keep_their_attempts_and_go_to_another_worker(db: PgPool) {
     add(&db, Call {}, BACKLOG).await;
     let stuck = Service::silent();
@@ -104,7 +104,7 @@ async fn prefetched_jobs_leave_the_last_process_to_another_destination(db: PgPoo
     running.stop().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn last_attempt_is_not_claimed_before_it_has_a_process(db: PgPool) {
     add(&db, Call {}, QUICK_JOBS as usize).await;
     let enqueue = "tailcar_enqueue_job('last', destination => 'calls', max_attempts => 1)";

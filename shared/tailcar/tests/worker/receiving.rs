@@ -36,7 +36,7 @@ async fn gauge(worker: &Running, name: &str) -> u64 {
     value.get().unwrap()
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn metric_shows_a_queue_whose_messages_are_rejected_or_which_this_worker_does_not_poll(db: PgPool) {
     const RECEIVING: &str = r#"tailcar_worker_receiving{queue="orders"}"#;
     let (sqs, url) = queue().await;
@@ -71,7 +71,7 @@ async fn metric_shows_a_queue_whose_messages_are_rejected_or_which_this_worker_d
     tokio::join!(receiver.stop(), other.stop());
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn queue_that_no_worker_polls_is_a_problem_until_one_does_or_the_pipeline_drops_it(db: PgPool) {
     const PASS: &str = "update tailcar_received_queue set polled_at = polled_at - interval '3 min'";
     let (sqs, url) = queue().await;
@@ -105,7 +105,7 @@ async fn queue_that_no_worker_polls_is_a_problem_until_one_does_or_the_pipeline_
     without_queue.stop().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn wait_behind_a_group_counts_for_a_received_message_and_for_no_other_job(db: PgPool) {
     let service = Service::silent();
     let (calls, placed) = (service.pipeline(), Arc::clone(&service));

@@ -93,7 +93,7 @@ async fn schema_that_is_too_old_or_missing_is_refused(db: PgPool) {
 mod needs_session {
     use super::*;
 
-    #[testkit::test(OwnSchema)]
+    #[testkit::test(OwnSchema, medium)]
     async fn user_without_permissions_is_told_the_steps_which_are_then_enough(db: PgPool) {
         let user = format!("service_{}", uuid::Uuid::new_v4().simple());
         execute(&db, &format!("create role {user} login password 'secret'")).await;

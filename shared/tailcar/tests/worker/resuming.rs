@@ -34,7 +34,7 @@ async fn render_page(db: &PgPool, job: &Job<Export>, page: i32) -> anyhow::Resul
     Ok(())
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn long_job_resumes_after_a_deploy_and_repeats_no_page(db: PgPool) {
     execute(&db, "create table export as select 1::bigint as id, 0 as pages_done").await;
     execute(&db, "create table page (number integer)").await;

@@ -21,7 +21,7 @@ async fn kept_by(db: &PgPool, worker: Worker) -> String {
     text(db, "select count(*) from job").await
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn worker_that_states_no_retention_or_a_shorter_one_keeps_the_history_of_others(db: PgPool) {
     let worker = || Service::quick().worker(&db);
     assert_eq!(kept_by(&db, worker()).await, "0", "the first retention is 35 days");
@@ -58,7 +58,7 @@ async fn shorter_retention_applies_an_hour_after_the_last_worker_with_a_longer_o
     assert!(get(&tailcar::api::direct(db.clone()), "/pipeline/actions").await.contains("from 365 to 7 days"));
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn upgrade_stores_the_longest_retention_that_workers_have_used(db: PgPool) {
     testkit::releases::restore_schema(&db, "57924a00-bank").await;
     let fleets = "insert into tailcar_outbox.tailcar_retention (retention) values ('35 days');

@@ -42,7 +42,7 @@ async fn merged_router_leaves_the_services_own_paths_and_fallback_alone(db: PgPo
     assert_eq!(get(&worker.monitoring(), "/pipeline").await, "404 ");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn every_link_of_a_nested_console_leads_to_one_of_its_pages(db: PgPool) {
     add(&db, Call {}, 2).await;
     execute(&db, "select tailcar_record_death(outbox, 'NO', null) from outbox where job_id = (select min(job_id) from job)").await;
@@ -112,7 +112,7 @@ async fn read_only_router_offers_and_takes_no_action_and_leaves_the_services_own
     assert!(get(&service, "/pipeline/metrics").await.starts_with("200 "));
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn health_and_console_tell_that_no_connection_is_to_be_had_although_the_worker_is_full(db: PgPool) {
     add(&db, Call {}, 1).await;
     let (service, pool) = (Service::silent(), pool(&db, 3));

@@ -62,7 +62,7 @@ async fn run_relay(db: &PgPool, queues: &[(&str, &Queue)]) {
     Relay::new(db.clone(), sqs, settings).run(PATIENCE).await.unwrap();
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn workers_and_a_stack_send_each_event_once_and_in_the_order_of_its_key(db: PgPool) {
     let (ordered, plain) = (Queue::new(".fifo").await, Queue::new("").await);
     let workers = [0, 1].map(|_| [sender(&db, "orders.fifo", &ordered), sender(&db, "audit", &plain)]);
@@ -93,7 +93,7 @@ async fn workers_and_a_stack_send_each_event_once_and_in_the_order_of_its_key(db
     );
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn worker_that_sends_is_not_taken_for_a_stack_and_nobody_buries_the_events_of_the_other(db: PgPool) {
     let (queue, of_stack) = (Queue::new("").await, Queue::new("").await);
     execute(&db, "select tailcar_publish(name, 'x') from unnest(array['audit', 'stack']) as name").await;
@@ -134,7 +134,7 @@ async fn event_that_can_never_be_sent_dies_and_does_not_block_its_key(db: PgPool
     assert_eq!(queue.bodies().await, ["next"]);
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn queue_that_is_missing_or_locked_holds_up_no_other_queue_and_no_job(db: PgPool) {
     let (queue, service) = (Queue::new("").await, Service::quick());
     let jobs = service.pipeline();
@@ -167,7 +167,7 @@ async fn queue_that_is_missing_or_locked_holds_up_no_other_queue_and_no_job(db: 
     assert_eq!(text(&db, "select status from integration_event where destination = 'gone'").await, "NEW");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn status_says_how_to_send_events_that_no_worker_has_a_url_for(db: PgPool) {
     let jobs = Service::quick().pipeline();
     let worker = Running::spawn(Worker::new(pool(&db, 3), || jobs().event_queue("audit")));
@@ -183,7 +183,7 @@ async fn status_says_how_to_send_events_that_no_worker_has_a_url_for(db: PgPool)
     tokio::join!(worker.stop(), sender.stop());
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn local_run_logs_an_event_and_leaves_it_for_a_worker(db: PgPool) {
     let log = &*super::log::LOG;
     let pipeline = Service::quick().pipeline()().event_queue("audit");

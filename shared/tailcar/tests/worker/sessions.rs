@@ -73,7 +73,7 @@ async fn assert_clean(db: &PgPool, column: &str, expected: &str) {
 mod needs_session {
     use super::*;
 
-    #[testkit::test(OwnSchema)]
+    #[testkit::test(OwnSchema, medium)]
     async fn worker_runs_the_hooks_of_the_services_pool_between_jobs_and_keeps_its_settings(db: PgPool) {
         execute(&db, SEEN).await;
         add(&db, Call {}, JOBS).await;
@@ -86,7 +86,7 @@ mod needs_session {
         assert_clean(&db, "region", "eu").await;
     }
 
-    #[testkit::test(OwnSchema)]
+    #[testkit::test(OwnSchema, medium)]
     async fn worker_gives_the_services_pool_its_role_and_search_path_back(db: PgPool) {
         execute(&db, "create table seen (who text default current_user || current_setting('search_path'))")
             .await;
@@ -106,7 +106,7 @@ mod needs_session {
         assert_eq!(text(&db, "select max(attempt_count) from jobs").await, "1");
     }
 
-    #[testkit::test(OwnSchema)]
+    #[testkit::test(OwnSchema, medium)]
     async fn consumer_runs_the_hooks_of_the_services_pool_between_jobs_and_keeps_its_settings(db: PgPool) {
         execute(&db, SEEN).await;
         add(&db, Call {}, JOBS).await;
@@ -126,7 +126,7 @@ mod needs_session {
         assert_clean(&db, "settings", "tailcar UTC 5s").await;
     }
 
-    #[testkit::test(OwnSchema)]
+    #[testkit::test(OwnSchema, medium)]
     async fn pool_that_tailcar_gives_a_handler_hands_out_each_session_as_it_was_opened(db: PgPool) {
         execute(&db, SEEN).await;
         add(&db, Call {}, JOBS).await;

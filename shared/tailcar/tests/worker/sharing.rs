@@ -15,7 +15,7 @@ impl Payload for Row {
         JobType::new("row").destination("rows").backoff(Backoff { base: LEASE, cap: LEASE });
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn each_worker_takes_only_what_it_can_start_and_a_full_destination_delays_no_other(db: PgPool) {
     add(&db, Call {}, 20).await;
     let services = [Service::silent(), Service::silent()];
@@ -42,7 +42,7 @@ async fn each_worker_takes_only_what_it_can_start_and_a_full_destination_delays_
     assert_eq!(text(&db, "select count(*) from outbox").await, "0");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn transactions_leave_half_of_the_pool_to_the_service(db: PgPool) {
     add(&db, Row {}, 10).await;
     let (service, shared) = (Service::silent(), pool(&db, 4));
@@ -61,7 +61,7 @@ async fn transactions_leave_half_of_the_pool_to_the_service(db: PgPool) {
     worker.stop().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn retry_waits_in_the_outbox_so_that_any_worker_can_take_it(db: PgPool) {
     add(&db, Row {}, 1).await;
     let pipeline = || {
@@ -80,7 +80,7 @@ async fn retry_waits_in_the_outbox_so_that_any_worker_can_take_it(db: PgPool) {
     second.stop().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn worker_schedules_repairs_cleans_up_and_tells_the_database_its_types(db: PgPool) {
     add(&db, Call {}, 1).await;
     testkit::jobs::succeed_where(&db, "true").await;
@@ -104,7 +104,7 @@ async fn worker_schedules_repairs_cleans_up_and_tells_the_database_its_types(db:
     worker.stop().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn paused_destination_starts_nothing_and_an_integration_event_is_never_marked(db: PgPool) {
     let service = Service::quick();
     let worker = Running::spawn(service.worker(&db));
@@ -141,7 +141,7 @@ async fn wait_for_a_pool_that_the_worker_has_given_its_handler_uses_no_attempt(d
     assert_eq!(text(&db, "select attempt_count from jobs").await, "0");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn worker_runs_only_its_destinations_but_keeps_the_schedules_of_all(db: PgPool) {
     let service = Service::quick();
     let calls = service.pipeline();

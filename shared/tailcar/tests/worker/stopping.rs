@@ -49,7 +49,7 @@ async fn job_that_outlasts_the_grace_time_is_given_back_without_its_rows_and_kee
     assert_eq!(text(&db, "select count(*) from effect").await, "1");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn statement_of_a_job_that_is_cancelled_or_given_back_ends_too(db: PgPool) {
     let apply = async |tx: &mut PgConnection, _: Job<Call>| {
         sqlx::query("select pg_sleep(600)").execute(tx).await.map(drop)
@@ -66,7 +66,7 @@ async fn statement_of_a_job_that_is_cancelled_or_given_back_ends_too(db: PgPool)
     until_true(&db, &sleepers(0)).await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn deferred_trigger_of_a_job_that_is_cancelled_or_given_back_ends_too(db: PgPool) {
     create_effect_with_slow_trigger(&db, 600).await;
     add(&db, Call {}, 2).await;

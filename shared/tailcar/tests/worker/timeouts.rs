@@ -67,7 +67,7 @@ async fn timeout_stops_a_deferred_trigger_too(db: PgPool) {
     assert_eq!(text(&db, "select count(*) from effect").await, "0");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn timeout_of_the_type_applies_unless_the_pipeline_overrides_it(db: PgPool) {
     #[derive(Clone, serde::Serialize, serde::Deserialize)]
     struct Brief {}
@@ -93,7 +93,7 @@ async fn timeout_of_the_type_applies_unless_the_pipeline_overrides_it(db: PgPool
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn cancellation_and_shutdown_each_stop_a_thread_and_a_shutdown_costs_no_attempt(db: PgPool) {
     add(&db, Call {}, 2).await;
     let service = Service::silent();
@@ -181,7 +181,7 @@ async fn handler_that_leaves_its_loop_at_a_shutdown_commits_nothing_and_keeps_it
     assert_eq!(text(&db, "select count(*) from exported").await, "0");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn late_handler_succeeds_unless_it_has_seen_its_stop_signal_in_a_worker_or_a_batch(db: PgPool) {
     // It blocks its thread, so that it is not dropped at its timeout.
     let late = async |job: Job<Once>| {

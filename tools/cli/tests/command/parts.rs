@@ -27,7 +27,7 @@ fn die(key: &str) -> String {
     end(key, "tailcar_record_death(outbox, 'BAD_ROW', e'no \\u001b[2J country\\nTraceback')")
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn parent_is_shown_with_its_progress_and_its_parts_are_selected_by_its_key(db: PgPool) {
     let step = r#"{"checkpoint": {"line": 1e30}, "done": 1, "total": 4}"#;
     let url = url_after(

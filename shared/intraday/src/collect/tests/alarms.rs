@@ -77,7 +77,7 @@ async fn minutes_that_outages_left_out_are_listed_and_collected_also_at_the_end_
     assert!(missing().await.iter().all(|(last_before, _)| *last_before == start(69)), "only the night");
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn misspelt_symbol_fires_no_alarm_once_removed_and_has_all_bars_once_corrected(db: PgPool) {
     let mut market = Market::new(&db, 2, 65, "");
     market.bench.collector.config.datasets[0].instruments[1].symbol = "TYPO".to_owned();
@@ -124,7 +124,7 @@ async fn silence_on_a_day_that_is_declared_a_holiday_fires_no_alarm_then_or_the_
     assert_no_alarm(&bench.ask(json!({ "dataset": "us8", "at": "2018-04-05T13:31:00Z" })).await.unwrap());
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn bars_that_were_read_in_the_wrong_zone_are_right_after_setting_it_and_a_range(db: PgPool) {
     let mut bench = CollectorBench::new(&db);
     bench.collector.config.datasets[0].instruments.truncate(1);
@@ -148,7 +148,7 @@ async fn bars_that_were_read_in_the_wrong_zone_are_right_after_setting_it_and_a_
     assert_eq!((first_close().await, bench.counts().await.bars), (100, 62));
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn provider_that_limits_its_requests_brings_all_bars_within_a_budget(db: PgPool) {
     let mut market = Market::new(&db, 9, 12, "");
     market.provider().limit = Some(3);

@@ -37,7 +37,7 @@ fn disturb(provider: &mut Provider, random: &mut Rng, symbols: usize, now: i32) 
     }
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn under_a_rate_limit_every_symbol_is_stored_up_to_the_last_minute(db: PgPool) {
     let market = Market::new(&db, 80, 12, "");
     market.provider().limit = Some(30);
@@ -47,7 +47,7 @@ async fn under_a_rate_limit_every_symbol_is_stored_up_to_the_last_minute(db: PgP
     market.assert_all_stored("three runs ask for all").await;
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn added_bars_use_up_no_correction_and_a_restless_bar_only_its_own(db: PgPool) {
     let market = Market::new(&db, 12, 1, "requests_per_minute = 1");
     for now in 1..=12 {

@@ -84,7 +84,7 @@ async fn outage_beyond_the_look_back_is_read_when_it_ends(db: PgPool) {
     assert_eq!(read(&wire, &mut missed, 0).await, 8);
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn catch_up_waits_while_the_news_jobs_have_a_backlog(db: PgPool) {
     let wire = Wire::new(&db, 2_400, "limit=500", "").await;
     let mut missed = whole_morning(&wire);

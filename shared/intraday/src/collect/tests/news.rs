@@ -263,7 +263,7 @@ async fn new_texts_of_a_run_lie_in_one_object_each_in_its_place(db: PgPool) {
     assert_eq!((places[0].0, places[1].0), (0, places[0].1 + 1), "a line each");
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn news_beyond_one_batch_are_stored_by_the_same_run(db: PgPool) {
     let bench = CollectorBench::new(&db);
     let links: Vec<String> = (0..1_080).map(|number| number.to_string()).collect();

@@ -117,7 +117,7 @@ async fn throttled_range_continues_where_it_was_paused(db: PgPool) {
     assert_eq!((wire.range_from(next).await.next, wire.bench.counts().await.news_jobs), (None, 80));
 }
 
-#[testkit::test(Market)]
+#[testkit::test(Market, medium)]
 async fn source_that_cannot_get_further_is_named_and_holds_up_no_bars(db: PgPool) {
     for (entries, status, expected) in [
         ("requests_per_minute = 1", None, "raise requests_per_minute"),

@@ -33,7 +33,7 @@ async fn plain_postgres_gets_no_fence(db: PgPool) {
     assert_eq!(texts(&db, parts).await, [""; 0]);
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn every_write_that_may_share_a_transaction_passes_the_fence(db: PgPool) {
     execute(&db, CATALOGS).await;
     for is_moved in [false, true] {
@@ -99,7 +99,7 @@ async fn steps_results_and_every_change_of_a_parent_pass_the_fence(db: PgPool) {
     }
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn nothing_starts_while_a_part_of_the_fence_is_missing_and_either_migrator_restores_it(db: PgPool) {
     installed_before_citus(&db).await;
     let local_run = Pipeline::new().event_queue("audit").run_until(&db, async {}).await;

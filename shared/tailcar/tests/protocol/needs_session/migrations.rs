@@ -8,7 +8,7 @@ use tailcar::Error;
 use tailcar::database::migrate::migrate_own;
 use tailcar::migrate;
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn empty_database_gets_every_migration_once(db: PgPool) {
     let applied = migrate(&db).await.unwrap().applied;
 
@@ -16,7 +16,7 @@ async fn empty_database_gets_every_migration_once(db: PgPool) {
     assert_eq!(migrate(&db).await.unwrap().applied, Vec::<String>::new());
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn two_migrators_at_once_apply_each_migration_once(db: PgPool) {
     let (one, other) = futures::join!(migrate(&db), migrate(&db));
 
@@ -38,7 +38,7 @@ async fn edited_migration_is_refused_and_leaves_no_lock_behind(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn migration_of_a_newer_release_is_passed_over(db: PgPool) {
     migrate(&db).await.unwrap();
     sqlx::query(

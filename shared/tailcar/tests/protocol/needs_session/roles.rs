@@ -72,7 +72,7 @@ async fn relay_can_not_touch_a_job(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn sweeper_cannot_touch_events_and_jobs_nor_a_reconciler_the_state_of_a_job(db: PgPool) {
     let sweeper = logged_in(&db, "sweeper").await;
     let reconciler = logged_in(&db, "reconciler").await;
@@ -93,7 +93,7 @@ async fn sweeper_cannot_touch_events_and_jobs_nor_a_reconciler_the_state_of_a_jo
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn monitor_writes_nothing_anywhere(db: PgPool) {
     let monitor = logged_in(&db, "monitor").await;
     let writable: Vec<String> = sqlx::query(
@@ -111,7 +111,7 @@ async fn monitor_writes_nothing_anywhere(db: PgPool) {
     assert!(writable.is_empty(), "{writable:?}");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn login_has_its_limits_of_its_own(db: PgPool) {
     let relay = logged_in(&db, "relay").await;
     for (setting, limit) in [("statement_timeout", "30s"), ("lock_timeout", "5s")] {
@@ -130,7 +130,7 @@ async fn login_has_its_limits_of_its_own(db: PgPool) {
 }
 
 /// On RDS nobody is a superuser. The master may create roles and databases, and owns what it creates.
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn master_that_is_no_superuser_migrates_and_makes_the_logins(db: PgPool) {
     let master = format!("master_{}", uuid::Uuid::new_v4().simple());
     for statement in [
@@ -158,7 +158,7 @@ async fn master_that_is_no_superuser_migrates_and_makes_the_logins(db: PgPool) {
     }
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn schema_that_is_too_old_is_refused_by_name(db: PgPool) {
     let refusal = tailcar::database::migrate::require(&db).await.unwrap_err().to_string();
     assert!(refusal.contains("no outbox in the schema tailcar_outbox; run the migrator"), "{refusal}");
@@ -174,7 +174,7 @@ async fn schema_that_is_too_old_is_refused_by_name(db: PgPool) {
     assert!(refusal.contains("requires migration 0114 stored schedules"), "{refusal}");
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn migration_takes_the_right_to_create_in_the_schema_from_everybody(db: PgPool) {
     sqlx::raw_sql("create schema tailcar_outbox; grant create on schema tailcar_outbox to public")
         .execute(&db)
@@ -217,7 +217,7 @@ async fn no_function_that_everybody_may_execute_runs_as_its_owner(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn half_an_id_names_its_job_in_each_function_of_a_writer(db: PgPool) {
     const PART: &str = r#"'[{"job_type": "page", "payload": {}}]'"#;
     let enqueue =

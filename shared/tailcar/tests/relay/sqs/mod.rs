@@ -50,7 +50,7 @@ async fn arrived(aws: &SdkConfig, queue_url: &str) -> usize {
     asked.send().await.unwrap().attributes.unwrap()[&name].parse().unwrap()
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn messages_of_every_size_arrive_and_what_the_queue_can_not_take_is_dead(db: PgPool) {
     let aws = emulator().await;
     let queue_url = queue(&aws, MIB).await;

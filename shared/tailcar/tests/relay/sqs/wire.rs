@@ -71,7 +71,7 @@ async fn sdk_reads_each_of_these_responses_as_the_error_of_its_model() {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn error_of_the_queue_or_its_key_costs_no_event_an_attempt(db: PgPool) {
     fill(&db, NEWS, "a", 1, "{}").await.unwrap();
     let common = ["AccessDenied", "InvalidAction", "NotAuthorized", "RequestExpired", "ThrottlingException"];

@@ -40,7 +40,7 @@ async fn writer_keeps_schedules_and_reconciler_enqueues_their_ticks_but_neither_
     assert!(is_denied(&writer, "select from tailcar_outbox.tailcar_schedule_detail").await);
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn users_who_got_permissions_on_tables_before_the_upgrade_can_use_schedules_after_it(db: PgPool) {
     testkit::releases::restore_schema(&db, "57924a00-market").await;
     let names = ["writer", "host", "reader"].map(|name| format!("{name}_{}", uuid::Uuid::new_v4().simple()));

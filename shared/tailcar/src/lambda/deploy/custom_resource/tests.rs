@@ -130,7 +130,7 @@ async fn missing_database_fails_the_deploy_unless_the_cluster_or_the_database_is
     }
 }
 
-#[testkit::test(Empty)]
+#[testkit::test(Empty, medium)]
 async fn second_stack_is_refused_before_any_migration(db: PgPool) {
     testkit::releases::restore_schema(&db, "c84f16d-market").await;
     let running = "insert into lane (destination) values ('mail'); update lane set watched_until = now()";

@@ -112,7 +112,7 @@ async fn deploy_with_functions_at(db: &PgPool, port: u16) -> Result<Migrated, St
     deploy(&Migration { function_login, ..by_secret(&direct) }).await
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn deploy_fails_if_the_owners_address_rejects_the_options_of_the_functions(db: PgPool) {
     let port = pooler(&db, |startup| startup.contains("statement_timeout")).await;
 
@@ -121,7 +121,7 @@ async fn deploy_fails_if_the_owners_address_rejects_the_options_of_the_functions
     assert!(error.contains("direct address in DatabaseHost") && error.contains("not now"), "{error}");
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn busy_database_fails_no_deploy(db: PgPool) {
     let logins = AtomicU32::new(0);
     let once = pooler(&db, move |_| logins.fetch_add(1, Ordering::Relaxed) == 0).await;
@@ -132,7 +132,7 @@ async fn busy_database_fails_no_deploy(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn server_that_cannot_be_reached_is_named_with_the_likely_cause(db: PgPool) {
     let secret = secret(&db, "postgres", db.connect_options().get_database().unwrap());
     deploy(&Migration { open_port: Some(1), ..by_secret(&SecretsManager::with(&secret)) }).await.unwrap();
