@@ -15,7 +15,8 @@ from . import watched
 from .bootstraps import report as bootstraps  # noqa: F401, used as a command, like those below
 from .cargo_test import main as test  # noqa: F401
 from .citus import serve as cluster  # noqa: F401
-from .deploy import build, deploy as deploy_template, program
+from .cargo_build import build, program
+from .deploy import deploy as deploy_template
 from .experiment import run as experiment  # noqa: F401
 from .lint import check as lint  # noqa: F401
 from .market import run as market  # noqa: F401

@@ -6,7 +6,7 @@ import re
 import subprocess
 
 from . import postgres, process, state
-from .deploy import build, program
+from .cargo_build import build, program
 from .paths import HOME
 from .say import Failed, step
 

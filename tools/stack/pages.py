@@ -3,7 +3,7 @@
 import re
 
 from . import process
-from .deploy import program
+from .cargo_build import program
 from .sam import STACK
 
 

@@ -8,7 +8,7 @@ import pytest
 from e2e.support import alarms
 from e2e.support.programs import until
 from e2e.support.ticks import TICK_GAPS
-from tools.stack import aws, deploy, postgres, process, sql, tools, walk, watched
+from tools.stack import aws, cargo_build, deploy, postgres, process, sql, tools, walk, watched
 from tools.stack.paths import HOME
 
 from .service import TUTORIAL
@@ -42,7 +42,7 @@ class TestStack:
         self.edit("src/jobs.rs", "Pipeline::new()", "static M: sqlx::migrate::Migrator = sqlx::migrate!();\nPipeline::new()")
         self.edit("src/jobs.rs", "Pipeline::new()", "Pipeline::new().migrations(&M)")
         self.edit("src/jobs.rs", ".migrations(&M)", '.migrations(&M).every_with("* * * * *", |_| BonusMail { user_id: 0 })')
-        deploy.build(["tailcar"], HOME / "logs/build.log")
+        cargo_build.build(["tailcar"], HOME / "logs/build.log")
         self.tailcar("init", "--bin=jobs")
         self.now = servers.now
         self.service.environment |= servers.now["aws"]
@@ -108,4 +108,4 @@ class TestStack:
         return sql.execute(self.now["postgres"], statement, database)
 
     def tailcar(self, *arguments):
-        return self.service.run(deploy.program("tailcar"), *arguments)
+        return self.service.run(cargo_build.program("tailcar"), *arguments)

@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from tools.stack import deploy
+from tools.stack import cargo_build
 from tools.stack.paths import TEMPLATE
 from tools.stack.rehearsal import session
 
@@ -21,4 +21,4 @@ class MarketStack(Stack):
         session.put(now, configured_by)
         self.parameters |= session.PARAMETERS
         arns = ",".join(self.arn(url) for url in self.event_queues.values())
-        self.install(TEMPLATE.read_text().replace('&event-queues ""', f"&event-queues {arns}"), deploy.ALL_FUNCTIONS)
+        self.install(TEMPLATE.read_text().replace('&event-queues ""', f"&event-queues {arns}"), cargo_build.ALL_FUNCTIONS)

@@ -14,7 +14,7 @@ from samtranslator.yaml_helper import yaml_parse
 
 from e2e.support.deployment import Deployment
 from e2e.support.release import LAST
-from tools.stack import aws, deploy, postgres, process, sam, servers
+from tools.stack import aws, cargo_build, deploy, postgres, process, sam, servers
 from tools.stack.say import Failed, step
 
 from . import clock
@@ -55,7 +55,7 @@ class Stack(Deployment):
         for function, _ in deploy._functions(described):
             function["Properties"].pop("Events", None)
         with step("Deploying"):
-            code = deploy._with_code(self.now, described, in_one=program == deploy.ALL_FUNCTIONS)
+            code = deploy._with_code(self.now, described, in_one=program == cargo_build.ALL_FUNCTIONS)
             deploy.put(self.now, sam.STACK, code, self.parameters)
         self.now = {**self.now, **deploy.describe(self.now, self.parameters)}
 

@@ -1,6 +1,6 @@
 import pytest
 
-from tools.stack import deploy
+from tools.stack import cargo_build
 from tools.stack.paths import HOME
 from tools.stack.python import environment
 
@@ -10,7 +10,7 @@ from .site import Site
 @pytest.fixture(scope="session")
 def programs():
     """The variables with which the command and the Python library are found, and no login is."""
-    deploy.build(["tailcar", "orders"], HOME / "logs/build.log")
+    cargo_build.build(["tailcar", "orders"], HOME / "logs/build.log")
     return {name: value for name, value in environment.variables().items() if not name.startswith(("AWS_", "DATABASE_", "PG"))}
 
 

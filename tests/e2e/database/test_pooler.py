@@ -12,7 +12,7 @@ from e2e.support.programs import until
 from e2e.support.release import Release
 from tools.bench.function import Function
 from tools.bench.loopback import serve
-from tools.stack import deploy, postgres, sql
+from tools.stack import cargo_build, postgres, sql
 from tools.stack.servers import DATABASE
 
 pytestmark = pytest.mark.slow
@@ -223,7 +223,7 @@ class TestPooler:
 
         with self.unchanged_sessions() as pooler:
             url, log = postgres.url(pooler, DATABASE), self.folder / "migrator.log"
-            with closing(Function(deploy.program("orders"), url, settings, log=log)) as migrator:
+            with closing(Function(cargo_build.program("orders"), url, settings, log=log)) as migrator:
                 response = migrator.invoke(request | {"ResponseURL": f"http://{serve(lambda *_: ({}, b''))}"})
 
         assert (response["Status"], response["Reason"], self.site.rows(VERSIONS)) == ("SUCCESS", "", self.versions)

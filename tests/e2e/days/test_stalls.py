@@ -11,7 +11,7 @@ import pytest
 
 from tools.bench.days.day import NEW_CONCURRENCY, VENV, Day, rust
 from tools.bench.days.day import python as quiet_python
-from tools.stack import deploy
+from tools.stack import cargo_build
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.say import Failed
 
@@ -26,7 +26,7 @@ SLEEPS = "for the end of a short pause"
 
 @pytest.fixture(scope="module", autouse=True)
 def command():
-    deploy.build(["tailcar"], HOME / "logs/build.log")
+    cargo_build.build(["tailcar"], HOME / "logs/build.log")
 
 
 def next_batch(day):
@@ -168,5 +168,6 @@ def said(day, *arguments):
 
 
 def tailcar(*arguments, cwd=None, **variables):
-    command, variables = [deploy.program("tailcar"), *arguments], os.environ | variables | {"AWS_EC2_METADATA_DISABLED": "true"}
+    command = [cargo_build.program("tailcar"), *arguments]
+    variables = os.environ | variables | {"AWS_EC2_METADATA_DISABLED": "true"}
     return subprocess.run(command, cwd=cwd, env=variables, capture_output=True, text=True, check=False).stdout

@@ -8,7 +8,7 @@ from typing import Any
 
 from tools.bench.function import Function
 from tools.bench.loopback import serve
-from tools.stack import deploy
+from tools.stack import cargo_build
 
 ARN = "arn:aws:secretsmanager:us-east-1:000000000000:secret:shop-jobs-database-abcdef"
 STACK = "arn:aws:cloudformation:us-east-1:000000000000:stack/shop-jobs/1"
@@ -24,7 +24,7 @@ class Migrator:
     @contextmanager
     def sandbox(self, **variables: str) -> Iterator[Function]:
         settings = {"TAILCAR_FUNCTION": "migrator", "DATABASE_URL": "", "DATABASE_SECRET_ARN": ARN} | self.variables | variables
-        with closing(Function(deploy.program("orders"), "", settings, self._read_secret, log=self.log)) as function:
+        with closing(Function(cargo_build.program("orders"), "", settings, self._read_secret, log=self.log)) as function:
             yield function
 
     def first_deploy(self, **variables: str) -> Any:

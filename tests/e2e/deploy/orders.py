@@ -4,7 +4,7 @@ import os
 import subprocess
 
 from e2e.support.deployment import Deployment
-from tools.stack import deploy
+from tools.stack import cargo_build
 from tools.stack.paths import PROJECT
 
 TEMPLATE = PROJECT / "examples/orders/template.yaml"
@@ -26,5 +26,5 @@ def jobs(stack: Deployment) -> dict[str, int]:
 
 
 def tailcar(stack: Deployment, *arguments: str) -> subprocess.CompletedProcess[str]:
-    command = [str(deploy.program("tailcar")), *arguments, "--stack=orders"]
+    command = [str(cargo_build.program("tailcar")), *arguments, "--stack=orders"]
     return subprocess.run(command, env=os.environ | stack.now["aws"], capture_output=True, text=True, check=False)

@@ -5,7 +5,7 @@ import subprocess
 
 from e2e.support import alarms
 from e2e.support.deployment import Deployment
-from tools.stack import deploy
+from tools.stack import cargo_build, deploy
 from tools.stack.paths import PROJECT
 
 from . import orders
@@ -30,5 +30,6 @@ def test_smoke_warns_until_the_alarms_have_a_subscriber_and_the_alarms_command_f
 
     arguments = re.search("`tailcar (dead .*?)`", message["AlarmDescription"])[1].split()
     elsewhere = stack.now["aws"] | {"AWS_REGION": "ap-south-1"}
-    listed = subprocess.run([deploy.program("tailcar"), *arguments], env=elsewhere, capture_output=True, text=True, check=False)
+    command = [cargo_build.program("tailcar"), *arguments]
+    listed = subprocess.run(command, env=elsewhere, capture_output=True, text=True, check=False)
     assert (listed.returncode, "receipts" in listed.stdout) == (1, True), listed

@@ -6,7 +6,7 @@ import urllib.request
 
 import pytest
 
-from tools.stack import deploy
+from tools.stack import cargo_build
 
 from . import orders
 from .orders import tailcar
@@ -36,7 +36,7 @@ def enqueue(stack, order):
 
 
 def page(stack, path):
-    command = [deploy.program("tailcar"), "open", "--stack=orders", "--port=0"]
+    command = [cargo_build.program("tailcar"), "open", "--stack=orders", "--port=0"]
     with subprocess.Popen(command, env=stack.now["aws"], stdout=subprocess.PIPE, text=True) as server:
         try:
             address = server.stdout.readline().strip().replace("/pipeline", path)

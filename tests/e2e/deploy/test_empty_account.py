@@ -12,7 +12,7 @@ from samtranslator.yaml_helper import yaml_parse
 
 from e2e.support import aurora
 from e2e.support.programs import until
-from tools.stack import aws, deploy, sql
+from tools.stack import aws, cargo_build, deploy, sql
 from tools.stack.paths import PROJECT, TEMPLATE
 from tools.stack.say import Failed
 
@@ -40,7 +40,7 @@ class TestEmptyAccount:
         self.smoke()
 
         url = self.tailcar("database-url").strip()
-        migrate = [deploy.program("tailcar"), "migrate"]
+        migrate = [cargo_build.program("tailcar"), "migrate"]
         subprocess.run(migrate, env=self.environment | {"DATABASE_URL": url}, check=True)
         self.rows(f"set role {aurora.OWNER}; create table voucher (id serial)")
         self.rows("set role tailcar_shop_consumer_login; insert into voucher default values")
@@ -126,7 +126,7 @@ class TestEmptyAccount:
     def deploy(self, file, **parameters):
         template = yaml_parse(file.read_text())
         template["Globals"]["Function"]["Environment"]["Variables"]["DATABASE_TLS_ROOT"] = str(self.cluster.root)
-        deploy.build(sorted({"tailcar", *(name for _, name in deploy._functions(template))}), self.folder / "logs/build.log")
+        cargo_build.build(sorted({"tailcar", *(name for _, name in deploy._functions(template))}), self.folder / "logs/build.log")
         parameters = {"NewDatabase": "aurora", "DatabaseName": "shop", "Profile": "manual", **parameters}
         deploy.put(self.now, STACK, deploy._with_code(self.now, template), parameters)
         self.outputs = aws.outputs(self.now, STACK)
@@ -155,7 +155,7 @@ class TestEmptyAccount:
                 iam.detach_user_policy(UserName=user["UserName"], PolicyArn=policy["PolicyArn"])
 
     def command(self, *arguments):
-        return [deploy.program("tailcar"), f"--stack={STACK}", *arguments]
+        return [cargo_build.program("tailcar"), f"--stack={STACK}", *arguments]
 
     def tailcar(self, *arguments, code=0):
         ended = subprocess.run(self.command(*arguments), env=self.environment, capture_output=True, text=True, check=False)

@@ -5,7 +5,7 @@ import subprocess
 
 from e2e.support import emitted
 from e2e.support.deployment import Deployment
-from tools.stack import aws, deploy
+from tools.stack import aws, cargo_build, deploy
 
 from . import orders
 
@@ -23,7 +23,8 @@ def test_any_message_wakes_the_relay_for_jobs_and_their_follow_ups_and_is_no_hea
 
     stack.until("the relay has left", lambda: stack.rows("select from tailcar_outbox.tailcar_wake_up where holder is null"))
     assert orders.jobs(stack) == {"receipts SUCCEEDED": 3, "webhooks SUCCEEDED": 3}
-    smoke = subprocess.check_output([deploy.program("tailcar"), "smoke", "--stack=orders"], env=os.environ | now["aws"], text=True)
+    command = [cargo_build.program("tailcar"), "smoke", "--stack=orders"]
+    smoke = subprocess.check_output(command, env=os.environ | now["aws"], text=True)
     assert smoke == "wake-up: ok\nreceipts: ok\nwebhooks: ok\n"
     stack.do("relay")
     stack.until("a heartbeat", lambda: heartbeats(now))

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from tools.stack import aws, deploy
+from tools.stack import aws, cargo_build, deploy
 from tools.stack.say import Failed
 
 from . import orders
@@ -50,10 +50,10 @@ class TestOrders:
 
         named = aws.outputs(servers.now, "orders")["OutboxDatabase"]
         assert re.search("^tailcar at ", named)
-        command = [deploy.program("tailcar"), "status", "--stack=orders"]
+        command = [cargo_build.program("tailcar"), "status", "--stack=orders"]
         said = subprocess.run(command, env=os.environ | servers.now["aws"], capture_output=True, text=True, check=True).stderr
         assert said == f"Using the stack orders in {servers.now['aws']['AWS_REGION']}, with the database {named}\n"
 
     def status(self, stack):
-        command = [deploy.program("tailcar"), "status", "--stack=orders", "--json"]
+        command = [cargo_build.program("tailcar"), "status", "--stack=orders", "--json"]
         return json.loads(subprocess.check_output(command, env=os.environ | stack.now["aws"]))

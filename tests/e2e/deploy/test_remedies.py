@@ -11,7 +11,7 @@ import pytest
 from e2e.support.certificates import switch_on_tls
 from e2e.support.programs import until
 from tools.bench.function import Function
-from tools.stack import aws, deploy, postgres, sql
+from tools.stack import aws, cargo_build, postgres, sql
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.servers import DATABASE
 
@@ -22,7 +22,7 @@ DOCS = PROJECT / "docs"
 
 @pytest.fixture(scope="module", autouse=True)
 def programs():
-    deploy.build(["tailcar", "orders"], HOME / "logs/build.log")
+    cargo_build.build(["tailcar", "orders"], HOME / "logs/build.log")
 
 
 @pytest.fixture
@@ -137,7 +137,7 @@ def test_migrator_that_is_invoked_again_uses_the_database_that_its_secret_names_
 def test_remedies_for_the_differences_after_a_restore_leave_none(servers, tmp_path):
     now, s3, bucket = servers.now, aws.client(servers.now, "s3"), {"Bucket": "artifacts"}
     variables = now["aws"] | {"AWS_EC2_METADATA_DISABLED": "true", "DATABASE_URL": now["database_url"]}
-    subprocess.run([deploy.program("tailcar"), "migrate"], env=variables, check=True, capture_output=True)
+    subprocess.run([cargo_build.program("tailcar"), "migrate"], env=variables, check=True, capture_output=True)
     s3.create_bucket(**bucket)
     s3.put_bucket_versioning(**bucket, VersioningConfiguration={"Status": "Enabled"})
     for name in ("deleted", "later", "replaced"):
@@ -152,7 +152,7 @@ def test_remedies_for_the_differences_after_a_restore_leave_none(servers, tmp_pa
     }
     settings = variables | {"TAILCAR_FUNCTION": "sweeper", "ARTIFACT_BUCKET": "artifacts", "SWEEP_GRACE_SECONDS": "86400"}
 
-    with closing(Function(deploy.program("orders"), "", settings, log=tmp_path / "log")) as sweeper:
+    with closing(Function(cargo_build.program("orders"), "", settings, log=tmp_path / "log")) as sweeper:
         found = {kind: keys for kind, (_, keys) in sweeper.invoke({"audit": {}})["differences"].items()}
         assert set(found) == {"WITHOUT_ROW", "WITHOUT_OBJECT", "OTHER_SIZE"}
 

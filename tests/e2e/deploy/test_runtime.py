@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from tools.stack import aws, deploy
+from tools.stack import aws, cargo_build
 
 from . import orders, runtime
 
@@ -32,4 +32,4 @@ class TestRuntimeEmulator:
     def emulated(self, stack, function):
         deployed = aws.environment(stack.now, stack.now["functions"][function])
         environment = {"PATH": os.defpath, **stack.now["aws"], **deployed, "RELAY_LINGER_SECONDS": "0"}
-        return runtime.emulated(deploy.program("orders"), environment, stack.folder / function)
+        return runtime.emulated(cargo_build.program("orders"), environment, stack.folder / function)

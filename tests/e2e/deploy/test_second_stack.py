@@ -3,7 +3,7 @@
 import pytest
 from samtranslator.yaml_helper import yaml_parse
 
-from tools.stack import aws, deploy, sql
+from tools.stack import aws, cargo_build, deploy, sql
 from tools.stack.say import Failed
 from tools.stack.servers import DATABASE
 
@@ -12,7 +12,7 @@ from .orders import TEMPLATE
 
 def test_second_stack_is_refused_and_rolled_back_unless_it_shares_or_the_first_is_deleted(servers):
     now, cloudformation = servers.now, aws.client(servers.now, "cloudformation")
-    deploy.build(["orders"], servers.folder / "logs/build.log")
+    cargo_build.build(["orders"], servers.folder / "logs/build.log")
     template = deploy._with_code(now, yaml_parse(TEMPLATE.read_text()))
 
     def put(stack, shares=False, **parameters):

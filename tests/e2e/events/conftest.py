@@ -2,7 +2,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tools.stack import deploy
+from tools.stack import cargo_build
 from tools.stack.paths import HOME
 
 from .services import Service
@@ -10,7 +10,7 @@ from .services import Service
 
 @pytest.fixture(scope="package", autouse=True)
 def command():
-    deploy.build(["tailcar"], HOME / "logs/build.log")
+    cargo_build.build(["tailcar"], HOME / "logs/build.log")
 
 
 @pytest.fixture

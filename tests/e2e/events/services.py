@@ -16,7 +16,7 @@ from typing import Any
 
 from samtranslator.yaml_helper import yaml_parse
 
-from tools.stack import aws, deploy, postgres, sql
+from tools.stack import aws, cargo_build, deploy, postgres, sql
 from tools.stack.paths import PROJECT
 from tools.stack.python import environment
 from tools.stack.walk import BLOCK
@@ -91,7 +91,7 @@ class Service:
         describe = f"import json, {self.module}; print(json.dumps({self.module}.pipeline._describe()))"
         (self.folder / "pipeline.json").write_text(self.run("python", "-c", describe))
         if not (self.folder / "bootstrap").exists():
-            shutil.copy(deploy.program("tailcar"), self.folder / "bootstrap")
+            shutil.copy(cargo_build.program("tailcar"), self.folder / "bootstrap")
         paths = list(map(str, [self.folder, environment.LIBRARY / "src", *environment.VENV.glob("lib/python*/site-packages")]))
         packed, bootstrap = io.BytesIO(), zipfile.ZipInfo("bootstrap")
         bootstrap.external_attr = 0o755 << 16

@@ -13,7 +13,8 @@ from unittest.mock import patch
 
 from e2e.support import emitted
 from tools.stack import aws, converse, servers, sql
-from tools.stack.deploy import deploy, program
+from tools.stack.cargo_build import program
+from tools.stack.deploy import deploy
 from tools.stack.paths import PROJECT
 
 from . import llama

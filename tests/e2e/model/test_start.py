@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from tools.stack import postgres, servers
-from tools.stack.deploy import build, program
+from tools.stack.cargo_build import build, program
 from tools.stack.paths import PROJECT
 
 from . import llama

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tools.stack import postgres, sql
-from tools.stack.deploy import build
+from tools.stack.cargo_build import build
 from tools.stack.paths import HOME, PROJECT
 
 from .test_start import Variables, start

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 from playwright.sync_api import sync_playwright
 
-from tools.stack import aws, deploy, pages, process, servers, sql
+from tools.stack import aws, cargo_build, deploy, pages, process, servers, sql
 from tools.stack.paths import HOME
 from tools.stack.say import Failed
 
@@ -42,7 +42,7 @@ class Site:
 
     def run(self, environment, *arguments):
         """Runs the command `tailcar`; returns its exit code and its output, as JSON if it succeeded."""
-        command = [deploy.program("tailcar"), "--stack=tailcar", *arguments]
+        command = [cargo_build.program("tailcar"), "--stack=tailcar", *arguments]
         ended = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=False)
         return ended.returncode, json.loads(ended.stdout) if ended.stdout else ended.stderr
 

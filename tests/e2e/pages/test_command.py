@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from tools.stack import deploy, pages, process
+from tools.stack import cargo_build, pages, process
 
 from .site import PageTest
 
@@ -65,7 +65,7 @@ class Command(PageTest):
     @contextmanager
     def shared(self, *flags):
         """Yields a browser's page that is logged in to a console with a fixed key."""
-        command, key = [deploy.program("tailcar"), "open", "--stack=tailcar", "--listen=127.0.0.1:0", *flags], "k" * 32
+        command, key = [cargo_build.program("tailcar"), "open", "--stack=tailcar", "--listen=127.0.0.1:0", *flags], "k" * 32
         variables = self.site.now["aws"] | {"TAILCAR_CONSOLE_KEY": key}
         with subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True) as server:
             try:
@@ -115,7 +115,7 @@ class Command(PageTest):
         def shown(*arguments):
             screen, terminal = pty.openpty()
             subprocess.run(["stty", "rows", "24", "cols", "50"], stdin=terminal, check=True)
-            command = [deploy.program("tailcar"), "--stack=tailcar", *arguments]
+            command = [cargo_build.program("tailcar"), "--stack=tailcar", *arguments]
             subprocess.call(command, env=self.site.now["aws"], stdout=terminal, timeout=60)
             os.close(terminal)
             with open(screen, "rb") as output:

@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 from playwright.sync_api import expect
 
-from tools.stack import deploy
+from tools.stack import cargo_build
 
 from . import scenes
 from .console import HOSTILE, ConsoleTest
@@ -19,7 +19,7 @@ DIE = "select tailcar_record_death(outbox, 'REFUSED', job_key) from outbox join 
 class DeleteAndCopy(ConsoleTest):
     def setUp(self):
         super().setUp()
-        command = [deploy.program("tailcar"), "open", "--database", "--port=0"]
+        command = [cargo_build.program("tailcar"), "open", "--database", "--port=0"]
         variables = self.site.now["aws"] | {"DATABASE_URL": self.site.now["database_url"], "TAILCAR_DELETE_AND_COPY": "enabled"}
         server = self.enterContext(subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, text=True))
         self.addCleanup(server.terminate)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from e2e.support import pgbouncer
-from tools.stack import deploy, servers, tools
+from tools.stack import cargo_build, servers, tools
 from tools.stack.paths import HOME
 from tools.stack.python import django_6, environment
 
@@ -15,7 +15,7 @@ FILES = [f"tests/test_{name}.py" for name in ("any_handler", "async", "django", 
 
 @pytest.fixture(scope="module")
 def stack():
-    deploy.build(["tailcar"], HOME / "logs/build.log")
+    cargo_build.build(["tailcar"], HOME / "logs/build.log")
     with servers.temporary(["postgres"]) as (now, _):
         yield now
 

@@ -5,7 +5,7 @@ from samtranslator.yaml_helper import yaml_parse
 
 from e2e.support import aurora
 from e2e.support.release import LAST
-from tools.stack import aws, deploy, sql
+from tools.stack import aws, cargo_build, deploy, sql
 from tools.stack.paths import PROJECT
 
 STACK = "shop-jobs"
@@ -30,7 +30,7 @@ def test_upgrade_keeps_the_cluster_and_its_jobs(servers):
         deploy.put(now, STACK, deploy._with_code(now, template), parameters)
         return [(each["DBClusterIdentifier"], each["DbClusterResourceId"]) for each in rds.describe_db_clusters()["DBClusters"]]
 
-    deploy.build(["orders"], servers.folder / "logs/build.log")
+    cargo_build.build(["orders"], servers.folder / "logs/build.log")
     rds = aws.client(now, "rds")
     with aurora.cluster(servers) as cluster:
         [created] = put(LAST.source())

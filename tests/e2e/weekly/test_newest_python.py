@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tools.stack import conda, deploy, postgres
+from tools.stack import cargo_build, conda, postgres
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.python import environment
 from tools.stack.servers import DATABASE
@@ -22,7 +22,7 @@ def test_library_passes_its_tests_with_the_newest_packages(server, scratch, prer
     subprocess.check_call([*install, *unbounded])
     if prereleases:
         subprocess.check_call([*install, "--upgrade", "--pre", *prereleases])
-    deploy.build(["orders", "tailcar"], HOME / "logs/build.log")
+    cargo_build.build(["orders", "tailcar"], HOME / "logs/build.log")
     activated = {"VIRTUAL_ENV": str(programs.parent), "PATH": os.pathsep.join([str(programs), environment.variables()["PATH"]])}
 
     assert environment.pytest([], DATABASE_URL=postgres.url(server, DATABASE), **activated) == 0

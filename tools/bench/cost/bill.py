@@ -1,6 +1,6 @@
 """Applies the list prices of us-east-1 to the counts, for 30 days and one destination."""
 
-from tools.stack import deploy, scaffold, servers
+from tools.stack import cargo_build, scaffold, servers
 from tools.stack.paths import HOME
 from tools.stack.say import step
 
@@ -31,7 +31,7 @@ HANDLER_S, STATEMENT_S, OTHERS_S_A_MINUTE, LAMBDAS_LOG_BYTES = 0.1, 0.002, 1.4, 
 
 
 def run() -> None:
-    deploy.build(["orders"], HOME / "logs/bench.log")
+    cargo_build.build(["orders"], HOME / "logs/bench.log")
     alarms = scaffold.render("pipeline", "shop", ["mail"]).count("Type: AWS::CloudWatch::Alarm")
     with servers.temporary(["postgres"]) as (now, _), step("Running for four minutes"):
         meter = Meter(now["postgres"])

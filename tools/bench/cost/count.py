@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager
 from queue import Queue
 from typing import Any, NamedTuple
 
-from tools.stack import deploy, postgres, sql
+from tools.stack import cargo_build, postgres, sql
 from tools.stack.servers import DATABASE
 
 from ..function import Function
@@ -67,7 +67,7 @@ class Meter:
     def _function(self, name: str) -> "closing[Function]":
         url = postgres.url(self._server | {"port": self._proxy.port}, DATABASE)
         settings = SETTINGS | {"AWS_LAMBDA_LOG_FORMAT": "JSON", "TAILCAR_FUNCTION": name, "RELAY_LINGER_SECONDS": "75"}
-        return closing(Function(deploy.program("orders"), url, settings, self._sqs))
+        return closing(Function(cargo_build.program("orders"), url, settings, self._sqs))
 
     @contextmanager
     def _counting(self, name: str, function: Function, times: int = 1) -> Iterator[None]:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tools.stack import deploy, postgres, sql, tools
+from tools.stack import cargo_build, postgres, sql, tools
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.say import Failed
 
@@ -39,7 +39,7 @@ class Program:
 
 
 def rust(function: str = "work-consumer", **settings: str) -> Program:
-    return Program(deploy.program("days"), (), {"TAILCAR_FUNCTION": function, **settings})
+    return Program(cargo_build.program("days"), (), {"TAILCAR_FUNCTION": function, **settings})
 
 
 def python(handler: str = "tailcar.function.handler", **settings: str) -> Program:
@@ -50,7 +50,7 @@ def python(handler: str = "tailcar.function.handler", **settings: str) -> Progra
 
 
 def install() -> None:
-    deploy.build(["days"], HOME / "logs/build.log")
+    cargo_build.build(["days"], HOME / "logs/build.log")
     tools.ensure(VENV, Path(__file__).with_name("requirements.txt"), "Installing Lambda's runtime for Python")
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from pg8000.native import Connection
 
-from tools.stack import deploy, servers, sql
+from tools.stack import cargo_build, servers, sql
 from tools.stack.paths import HOME
 from tools.stack.say import step
 
@@ -32,7 +32,7 @@ FINISHED = "select date_part('epoch', finished_at) from tailcar_outbox.jobs wher
 
 
 def run() -> None:
-    deploy.build(["orders"], HOME / "logs/bench.log")
+    cargo_build.build(["orders"], HOME / "logs/bench.log")
     with servers.temporary(["postgres"]) as (now, _), step("Running for nine minutes"), ThreadPoolExecutor() as threads:
         columns = list(threads.map(lambda profile: _measure(now["postgres"], profile), PROFILES))
     table(["", *PROFILES], [[name, *(column[name] for column in columns)] for name in columns[0]])
@@ -41,7 +41,7 @@ def run() -> None:
 def _measure(server: dict[str, Any], profile: str) -> dict[str, str]:
     database = profile.replace("-", "_")
     sql.execute(server, f"create database {database} template template0")
-    stack = Stack(deploy.program("orders"), server, database, profile)
+    stack = Stack(cargo_build.program("orders"), server, database, profile)
     with closing(Connection("postgres", "127.0.0.1", database, server["port"], server["password"])) as db:
         with closing(stack):
             # A new stack first counts the last day for its charts, a part in each run.

@@ -7,7 +7,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tools.stack import tools
+from tools.stack import cargo_build, tools
 from tools.stack.paths import HOME, PROJECT
 from tools.stack.say import Failed, run_logged, say, step
 
@@ -15,13 +15,13 @@ PAGES = ("python-tutorial.md", "jobs/hooks.md")
 
 
 def test(arguments: list[str]) -> int:
-    deploy.build(["orders", "tailcar"], HOME / "logs/build.log")
+    cargo_build.build(["orders", "tailcar"], HOME / "logs/build.log")
     with servers.temporary(["postgres"], in_memory=True) as (now, _):
         return environment.pytest(arguments, DATABASE_URL=now["database_url"])
 
 
 def test_django_6(arguments: list[str]) -> int:
-    deploy.build(["tailcar"], HOME / "logs/build.log")
+    cargo_build.build(["tailcar"], HOME / "logs/build.log")
     with servers.temporary(["postgres"]) as (now, _):
         return django_6.test(now["database_url"], arguments)
 
@@ -54,9 +54,9 @@ def types() -> None:
 
 def bench() -> int:
     """Measures the command as its wheel has it, unless OPTIMISED is false."""
-    programs = deploy.program("tailcar").parent
+    programs = cargo_build.program("tailcar").parent
     if os.environ.get("OPTIMISED") == "false":
-        deploy.build(["tailcar"], HOME / "logs/build.log")
+        cargo_build.build(["tailcar"], HOME / "logs/build.log")
     else:
         programs = programs.with_name("release")
         with step("Building the optimised command"):
@@ -94,7 +94,7 @@ if __name__ == "__main__":
         tools.enter("tools.stack.python", sys.argv[1:])
         # Imported late: their packages exist only in the environment.
         from tools.bench.run import SETTINGS
-        from tools.stack import deploy, postgres, servers, walk
+        from tools.stack import postgres, servers, walk
 
         from . import django_6, environment, wheels
 

@@ -4,7 +4,7 @@ import os
 import subprocess
 from pathlib import Path
 
-from tools.stack import deploy, tools
+from tools.stack import cargo_build, tools
 from tools.stack.paths import HOME, PROJECT
 
 LIBRARY = PROJECT / "python"
@@ -14,7 +14,7 @@ VENV = HOME / "python"
 def variables() -> dict[str, str]:
     """Activates it, and puts the workspace's programs on the path."""
     tools.ensure(VENV, Path(__file__).with_name("requirements.txt"), "Installing the Python library's tools")
-    path = os.pathsep.join([str(VENV / "bin"), str(deploy.program("tailcar").parent), os.environ["PATH"]])
+    path = os.pathsep.join([str(VENV / "bin"), str(cargo_build.program("tailcar").parent), os.environ["PATH"]])
     # Without compiled modules, each process that a test starts would take seconds to import the ORMs.
     inherited = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     return inherited | {"VIRTUAL_ENV": str(VENV), "PATH": path, "PYTHONPATH": str(LIBRARY / "src")}
