@@ -65,11 +65,11 @@ async fn different_faults_stay_apart(db: PgPool) {
 
 #[testkit::test(OwnSchema, medium)]
 async fn causes_are_read_without_jit_from_a_pool_that_has_it(db: PgPool) {
-    super::dead(&db, "refused").await;
+    crate::api::dead(&db, "refused").await;
     let setting = "create or replace function tailcar_outbox.tailcar_cause(destination text, dead_reason text, error text)
                    returns text return current_setting('jit')";
-    super::execute(&db, setting).await;
+    crate::api::execute(&db, setting).await;
     let services = tailcar::database::pool::lazy((*db.connect_options()).clone().options([("jit", "on")]), 2);
 
-    assert_eq!(super::read(&services, "/v1/pipeline").await["causes"][0]["cause"], "off");
+    assert_eq!(crate::api::read(&services, "/v1/pipeline").await["causes"][0]["cause"], "off");
 }

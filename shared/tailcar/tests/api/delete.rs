@@ -220,7 +220,7 @@ async fn deletion_includes_the_failure_jobs_that_have_the_payload_and_names_one_
         pairs.push((id, serde_json::from_value::<JobId>(failure).unwrap()));
     }
     let [(ada, of_ada), (eve, of_eve), (_, of_bob)] = &pairs[..] else { unreachable!() };
-    let copy = super::copy::copy(&db, of_ada).await;
+    let copy = crate::api::copy::copy(&db, of_ada).await;
     for id in [of_ada, &copy, of_bob] {
         execute(&db, &format!("select tailcar_cancel_job('{id}')")).await;
     }

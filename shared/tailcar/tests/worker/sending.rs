@@ -185,7 +185,7 @@ async fn status_says_how_to_send_events_that_no_worker_has_a_url_for(db: PgPool)
 
 #[testkit::test(OwnSchema, medium)]
 async fn local_run_logs_an_event_and_leaves_it_for_a_worker(db: PgPool) {
-    let log = &*super::log::LOG;
+    let log = &*crate::worker::log::LOG;
     let pipeline = Service::quick().pipeline()().event_queue("audit");
     let scene = async {
         for body in ["first of a local run", "second of a local run"] {
