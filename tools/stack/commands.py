@@ -28,6 +28,8 @@ from .smoke import run as smoke_test
 from .walk import walk  # noqa: F401
 
 DEMO = HOME / "demo"
+DEMO_TIMES = {"Visibility": 11}
+"""The demo waits this long for a killed consumer's messages. It only has to outlast their jobs' leases of 8 s."""
 """The demo has a separate stack, so that it does not disturb a developer's."""
 
 FORGET_RELAY = """do 'begin update lane set relayed_at = null; exception when undefined_table or undefined_column then end'"""
@@ -166,7 +168,7 @@ def _demo(arguments):
     try:
         now = servers.up(DEMO, path)
         database.execute(now["postgres"], FORGET_RELAY, servers.DATABASE)
-        now = deploy_template(DEMO, now, given, also=["demo"])
+        now = deploy_template(DEMO, now, given, also=["demo"], times=DEMO_TIMES)
         return subprocess.call([program("demo"), *arguments], env={**os.environ, **servers.variables(now, path)})
     finally:
         servers.down(path)

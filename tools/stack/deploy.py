@@ -26,10 +26,10 @@ MODEL_TIMES = {"ConsumerTimeout": 45, "Visibility": 50, "ReconcilerDelay": 55}
 """The local profiles would give a language model 3 s. With these times it has as long as on AWS."""
 
 
-def deploy(folder, now, parameters, template=TEMPLATE, also=()):
+def deploy(folder, now, parameters, template=TEMPLATE, also=(), times=None):
     """Builds, deploys and migrates the database; returns the new state, which is also saved.
 
-    Also builds the programs named in `also`.
+    Also builds the programs named in `also`. `times` replaces some of the local profiles' times, unless a language model runs.
     """
     stack, described = scaffold.stack_of(template), yaml_parse(template.read_text())
     elsewhere = any("CodeUri" in function["Properties"] for function, _ in _functions(described))
@@ -37,8 +37,10 @@ def deploy(folder, now, parameters, template=TEMPLATE, also=()):
     programs = [ALL_FUNCTIONS] if in_one else [name for _, name in _functions(described)]
     build(sorted({*programs, *also}), folder / "logs/build.log", elsewhere)
     if template == TEMPLATE and (now["emulator"].get("has_model") or _has_model_server(parameters)):
+        times = MODEL_TIMES
+    if times:
         for profile in ("local", "manual"):
-            described["Mappings"]["Times"][profile].update(MODEL_TIMES)
+            described["Mappings"]["Times"][profile].update(times)
     with step(f"Deploying {stack}"):
         put(now, stack, _with_code(now, described, in_one), {"Profile": "local", **where(now, described), **parameters})
     now = {**now, **describe(now, parameters, stack), "emulator_pid": now["emulator"]["pid"]}
