@@ -236,6 +236,19 @@ async fn repeated_deletion_spares_the_job_whose_key_is_the_deleted_id(db: PgPool
 }
 
 #[testkit::test(OwnSchema)]
+async fn deletion_does_not_guess_between_a_key_and_an_id_in_capitals_or_cut_in_half(db: PgPool) {
+    let first = tailcar::Identity::new("mail").text("key", "first").job_id().to_string();
+    let (half, capitals) = (&first[..32], "AB".repeat(16));
+    let enqueue = format!(
+        "select tailcar_outbox.tailcar_enqueue_job('mail', key => key) from unnest('{{first, {half}, {capitals}}}'::text[]) as key"
+    );
+    let url = url_after(&db, &enqueue).await;
+
+    assert_says(tailcar(&url, &format!("delete {half} --dry-run")), 2, "matches several jobs");
+    assert_says(tailcar(&url, &format!("delete {capitals} --dry-run")), 1, "It is the key of");
+}
+
+#[testkit::test(OwnSchema)]
 async fn job_is_shown_with_the_payload_that_is_stored(db: PgPool) {
     let url = url_after(&db, "select tailcar_outbox.tailcar_enqueue_job('mail', key => 'odd')").await;
     let deep = format!("{}7{}", r#"{"a":"#.repeat(200), "}".repeat(200));

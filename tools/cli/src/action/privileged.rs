@@ -19,7 +19,7 @@ use crate::{Error, jobs, table};
 
 #[derive(Args)]
 pub struct Deletion {
-    /// The ids or keys of up to 1,000 jobs, or the ids of sent events.
+    /// The ids or keys of up to 1,000 jobs, or the ids of sent events. 32 or 64 hexadecimal digits are always an id.
     #[arg(required = true)]
     jobs: Vec<String>,
     #[command(flatten)]
@@ -42,16 +42,19 @@ impl Deletion {
 /// Resolves `name` as other subcommands do, but never takes a whole id for a key. A follow-up job often has another job's id as
 /// its key, and would be erased in that job's place once a deletion or retention has removed it.
 async fn id_to_delete(target: &Target, name: &str) -> Result<JobId, Error> {
-    let Ok(id) = name.parse() else {
+    let Ok(id) = name.to_ascii_lowercase().parse::<JobId>() else {
         return Ok(jobs::resolve(target, name).await?.try_into()?);
     };
     let candidates = jobs::candidates(target, name).await?;
     // A short id can also be the first half of a long one.
-    if let Some(found) = candidates.iter().find(|found| found.starts_with(name)) {
-        return Ok(found.parse()?);
+    if candidates.iter().any(|found| found.starts_with(id.as_str())) {
+        return Ok(jobs::only(name, &candidates)?.try_into()?);
     }
     for other in candidates {
-        eprintln!("No job has the id {name}. It is the key of {other}, which is deleted only by that id.");
+        eprintln!(
+            "No job has the id {name}. It is the key of {other}, which was left alone: check that job with `tailcar show`, and \
+             delete it by its id."
+        );
     }
     Ok(id)
 }
