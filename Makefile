@@ -65,7 +65,7 @@ test: ## Run the quick Rust tests, with their own PostgreSQL and AWS emulator (I
 	$(IN_LANGUAGE)
 
 .PHONY: test-slow
-test-slow: ## Run the Rust tests marked as slow (IN=python for the Python tests, which need Linux and npm)
+test-slow: ## Run the Rust tests marked as long (IN=python for the slow Python tests, which need Linux and npm)
 	$(IN_LANGUAGE)
 
 .PHONY: faults
