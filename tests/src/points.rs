@@ -38,13 +38,16 @@ const CALLS: [(&str, usize); 10] = [
     ("send", 0),
 ];
 
-/// Statements and AWS calls without a fault point, as `path:line`. Ignores tests.
+/// Statements and AWS calls without a fault point, as `path: code (line N)`. Ignores tests.
 pub fn unguarded() -> Result<Vec<String>> {
     let mut found = Vec::new();
     for file in sources()? {
         let text = std::fs::read_to_string(&file)?;
         let path = file.strip_prefix(workspace()).unwrap_or(&file).display().to_string();
-        found.extend(bare_calls(&text).into_iter().map(|line| format!("{path}:{line}")));
+        let lines: Vec<_> = text.lines().map(str::trim).collect();
+        found.extend(
+            bare_calls(&text).into_iter().map(|line| format!("{path}: {} (line {line})", lines[line - 1])),
+        );
     }
     Ok(found)
 }
@@ -136,7 +139,11 @@ mod tests {
     use super::*;
 
     /// Code whose calls need no fault point, with the reason.
-    const EXCUSED: [(&str, &str); 12] = [
+    const EXCUSED: [(&str, &str); 13] = [
+        (
+            "shared/tailcar/src/attempt/session.rs: self.lent.commit()",
+            "commits only the session's reset, after the job's own commit or rollback, which have points",
+        ),
         (
             "shared/tailcar/src/lambda/deploy/default_privileges.rs",
             "one statement, which each run of the migrator repeats",
