@@ -13,6 +13,7 @@ use crate::worker::fixtures::*;
 const FIRST: Release =
     Release { export_in: Some(0), reads: Reads::WithoutLocale, limits: Limits::None, lacks_settings: false };
 const MOVED: Release = Release { export_in: Some(1), ..FIRST };
+const ROUNDS_MAX: u32 = 10_000;
 const ALL_WAIT: &str = "select bool_and(status = 'RETRY') from jobs";
 const STATES: &str =
     "select string_agg(distinct concat_ws(' ', job_type, status, dead_reason), ', ') from jobs";
@@ -40,24 +41,26 @@ async fn enqueue_both(db: &PgPool, payload: &str) {
     execute(db, &both).await;
 }
 
-async fn skip_waits(db: &PgPool) {
+/// Returns whether any job was waiting.
+async fn skip_waits(db: &PgPool) -> bool {
     let skip = "update outbox
                    set next_attempt_at = now(), send_at = case when send_at is not null then now() end, hidden_until = null
                  where job_id in (select job_id from outbox where status = 'RETRY' and next_attempt_at > now()
                                      for no key update skip locked)";
-    execute(db, skip).await;
+    sqlx::raw_sql(skip).execute(db).await.unwrap().rows_affected() > 0
 }
 
+/// An hour of waits takes dozens of rounds, so each has its own timeout.
 async fn skip_waits_until(db: &PgPool, query: &str) {
     println!("skipping waits until {query}");
-    until(async || {
-        let holds = text(db, query).await == "true";
-        if !holds {
-            skip_waits(db).await;
+    let holds = async || text(db, query).await == "true";
+    for _ in 0..ROUNDS_MAX {
+        until(async || holds().await || skip_waits(db).await).await;
+        if holds().await {
+            return;
         }
-        holds
-    })
-    .await;
+    }
+    panic!("it did not come true in {ROUNDS_MAX} rounds");
 }
 
 async fn problems(db: &PgPool) -> String {
