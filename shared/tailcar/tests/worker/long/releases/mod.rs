@@ -95,7 +95,7 @@ async fn jobs_outlast_a_release_that_cannot_read_them_which_fires_the_alarm(db: 
         let bad = Deployed::start(&db, host, Release { reads: Reads::WithLocale, ..FIRST }).await;
         skip_waits_until(&db, "select min(coalesce(unrunnable_count, 0)) >= 5 from tailcar_job_detail").await;
         bad.stop().await;
-        // The last waits may have been skipped. A job that is due would be put down to the worker that has just stopped.
+        // Make the jobs wait again. While they are due, the status blames the stopped worker instead of their payload.
         execute(&db, "update outbox set next_attempt_at = now() + interval '1 min'").await;
 
         let said = problems(&db).await;
