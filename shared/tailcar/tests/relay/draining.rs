@@ -8,7 +8,7 @@ use tailcar::relay::{Ending, Relay, Settings};
 use testkit::Queues;
 use testkit::outbox::{count, fill};
 
-use crate::relay::fixtures::{BUDGET, NEWS, drain, execute, number, relay, settings, url};
+use crate::relay::fixtures::{BUDGET, NEWS, drain, execute, number, relay, settings, url, while_lingering};
 
 #[testkit::test(OwnSchema)]
 async fn hundred_events_are_ten_batches_and_an_eleventh_idle_look(db: PgPool) {
@@ -48,10 +48,7 @@ async fn transactions_that_commit_in_the_other_order_are_both_delivered(db: PgPo
         first.commit().await.unwrap();
         until(|| relay.sender().count(&url(NEWS)) == 2).await;
     };
-    tokio::select! {
-        report = drain(&relay) => panic!("the run ended after {} events", report.published),
-        () = commits => {}
-    }
+    while_lingering(&relay, commits).await;
 }
 
 /// Enqueues a job, which is due from the start of the transaction.

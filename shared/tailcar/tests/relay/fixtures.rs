@@ -44,6 +44,15 @@ pub async fn drain<S: Sender>(relay: &Relay<S>) -> LaneReport {
     report.destinations.remove(NEWS).unwrap()
 }
 
+/// Runs `test` beside one invocation of `relay`, which has to linger for [`BUDGET`]. A shorter time could end before a busy
+/// machine has done the work.
+pub async fn while_lingering<S: Sender>(relay: &Relay<S>, test: impl Future<Output = ()>) {
+    tokio::select! {
+        report = drain(relay) => panic!("the invocation ended before the test: {report:?}"),
+        () = test => {}
+    }
+}
+
 pub async fn execute(db: &PgPool, sql: &'static str) {
     sqlx::query(sql).execute(db).await.unwrap();
 }

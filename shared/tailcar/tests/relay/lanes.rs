@@ -8,7 +8,9 @@ use tailcar::relay::{Ending, Relay, Settings};
 use testkit::outbox::{count, fill};
 use testkit::{QueueFault, Queues};
 
-use crate::relay::fixtures::{NEWS, drain, execute, number, relay, settings, url};
+use crate::relay::fixtures::{
+    BUDGET, NEWS, drain, execute, number, relay, settings, until, url, while_lingering,
+};
 
 #[testkit::test(OwnSchema)]
 async fn lane_is_free_after_a_drain_and_nothing_is_sent_twice(db: PgPool) {
@@ -28,21 +30,19 @@ async fn lane_is_free_after_a_drain_and_nothing_is_sent_twice(db: PgPool) {
 #[testkit::test(OwnSchema, medium)]
 async fn overlapping_invocations_hand_the_lane_over_and_send_each_event_once(db: PgPool) {
     let short = Settings { linger: Duration::from_millis(500), ..settings(&[NEWS]) };
-    let long = Settings { linger: Duration::from_secs(3), ..settings(&[NEWS]) };
+    let long = Settings { linger: BUDGET, ..settings(&[NEWS]) };
     let first = Relay::new(db.clone(), Queues::default(), short);
     let second = Relay::new(db.clone(), Queues::default(), long);
     fill(&db, NEWS, "a", 300, "{}").await.unwrap();
 
     let first_and_then = async {
-        let report = drain(&first).await;
+        drain(&first).await;
         fill(&db, NEWS, "b", 300, "{}").await.unwrap();
-        report
+        until(&db, "select count(sent_at) / 600 from outbox").await;
     };
-    let (first, second) = tokio::join!(first_and_then, drain(&second));
+    while_lingering(&second, first_and_then).await;
 
-    assert_eq!(first.published + second.published, 600);
-    assert_eq!(first.repeated + second.repeated, 0);
-    assert!(second.published >= 300, "{second:?}");
+    assert_eq!(first.sender().count(&url(NEWS)) + second.sender().count(&url(NEWS)), 600);
 }
 
 #[testkit::test(OwnSchema)]

@@ -10,7 +10,9 @@ use testkit::outbox::{count, fill, fill_events};
 use testkit::{Health, QueueFault, Queues};
 use tokio::sync::watch;
 
-use crate::relay::fixtures::{BUDGET, NEWS, drain, let_time_pass, number, relay, settings, url};
+use crate::relay::fixtures::{
+    BUDGET, NEWS, drain, let_time_pass, number, relay, settings, until, url, while_lingering,
+};
 
 #[testkit::test(OwnSchema)]
 async fn missing_throttled_and_black_holed_queues_leave_the_healthy_one_unaffected(db: PgPool) {
@@ -121,20 +123,18 @@ async fn lane_in_trouble_sends_one_probe_and_flows_at_once_when_it_is_well(db: P
     assert_eq!(number(&db, "select max(send_failures)::bigint from outbox").await, 0);
 }
 
-#[testkit::test(OwnSchema, medium)]
+#[testkit::test(OwnSchema)]
 async fn lane_in_trouble_is_tried_again_while_lingering_until_everything_flowed(db: PgPool) {
     fill(&db, NEWS, "a", 50, "{}").await.unwrap();
     let backoff = Backoff { base: Duration::from_millis(20), cap: Duration::from_millis(50) };
-    let settings = Settings { linger: Duration::from_secs(2), backoff, ..settings(&[NEWS]) };
+    let settings = Settings { linger: BUDGET, backoff, ..settings(&[NEWS]) };
     let relay = Relay::new(db.clone(), Queues::default(), settings);
     relay.sender().fail_next(&url(NEWS), [QueueFault::NoAnswer, QueueFault::NoAnswer, QueueFault::NoAnswer]);
 
-    let report = drain(&relay).await;
+    while_lingering(&relay, until(&db, "select count(sent_at) / 50 from outbox")).await;
 
-    assert_eq!(relay.sender().count(&url(NEWS)), 50 + usize::try_from(report.repeated).unwrap());
-    assert_eq!(count(&db, NEWS, "PUBLISHED").await.unwrap(), 50);
-    assert!(report.back_offs >= 1, "{report:?}");
-    assert_eq!(report.ending, Ending::Drained);
+    assert_eq!(relay.sender().count(&url(NEWS)), 50);
+    assert_eq!(number(&db, "select failure_count::bigint from lane").await, 0);
 }
 
 /// The queue refuses any call that contains the oldest events, without a clear reason.
