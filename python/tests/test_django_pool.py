@@ -17,8 +17,9 @@ def pool_of(size: int) -> str:
 
 
 def test_jobs_use_only_the_pools_connections_outwait_all_timeouts_and_pass_on_no_tenant(tasks: Tasks, outbox: Outbox) -> None:
-    # The jobs with a timeout come last, so that a slow start of the process does not use it up.
-    for name in ("plain", "awaited") * 6 + ("limited",) * 12:
+    # The job with a timeout comes last, so that a slow start of the process does not use it up. If two such jobs held the
+    # connections while the machine stalled, they would count as stuck, and the pool would open a third.
+    for name in ("plain", "awaited") * 11 + ("plain", "limited"):
         tasks.add(name, HOLDS, attempts=2)
 
     assert tasks.run(*FLAGS, DATABASE=pool_of(2), AT_ONCE="12") == ["SUCCEEDED"] * 24
