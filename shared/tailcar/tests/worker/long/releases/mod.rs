@@ -13,7 +13,7 @@ use crate::worker::fixtures::*;
 const FIRST: Release =
     Release { export_in: Some(0), reads: Reads::WithoutLocale, limits: Limits::None, lacks_settings: false };
 const MOVED: Release = Release { export_in: Some(1), ..FIRST };
-const ROUNDS_MAX: u32 = 10_000;
+const ROUNDS_MAX: u32 = 1_000;
 const ALL_WAIT: &str = "select bool_and(status = 'RETRY') from jobs";
 const STATES: &str =
     "select string_agg(distinct concat_ws(' ', job_type, status, dead_reason), ', ') from jobs";
