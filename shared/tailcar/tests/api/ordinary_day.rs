@@ -182,7 +182,8 @@ async fn chart_of_a_quarter_hour_has_a_bar_for_each_minute_and_the_time_from_due
 
     let (_, page) = get(&db, "/pipeline?minutes=15").await;
 
-    assert_eq!(page.matches(" succeeded, ").count(), 15 - page.matches("not recorded yet").count());
+    // The minute may have turned since the recording.
+    assert_eq!(page.matches(" succeeded, ").count() + page.matches("not recorded yet</title>").count(), 15);
     assert!(page.contains("Due to done: 5.0 s on average, 12 s at most"), "{page}");
     assert!(get(&db, "/pipeline?hours=1").await.1.contains("10 min at most"));
     assert_eq!(get(&db, "/pipeline?minutes=0").await.0, StatusCode::BAD_REQUEST);
