@@ -67,12 +67,17 @@ async fn hanging_at_once(
     seen
 }
 
-#[testkit::test(OwnSchema, medium)]
-async fn transactions_that_hang_leave_one_connection_free(db: PgPool) {
-    for (connections, at_once) in [(2, 1), (4, 3), (7, 6)] {
-        let pool = pool_of(&db, connections);
-        assert_eq!(hanging_at_once(&db, &pool, &pool, &[HANG; 8], at_once).await, at_once);
-        pool.close().await;
+/// The pooler has fewer connections than this test holds.
+mod needs_session {
+    use super::*;
+
+    #[testkit::test(OwnSchema, medium)]
+    async fn transactions_that_hang_leave_one_connection_free(db: PgPool) {
+        for (connections, at_once) in [(2, 1), (4, 3), (7, 6)] {
+            let pool = pool_of(&db, connections);
+            assert_eq!(hanging_at_once(&db, &pool, &pool, &[HANG; 8], at_once).await, at_once);
+            pool.close().await;
+        }
     }
 }
 

@@ -25,15 +25,19 @@ async fn deleted_job_can_be_enqueued_and_redriven_again(db: PgPool) {
     }
 }
 
-#[testkit::test(OwnSchema, medium)]
-async fn upgrade_frees_the_ids_of_jobs_that_were_deleted_before_it(db: PgPool) {
-    crate::repair::fixtures::first_release(&db).await;
-    queued(&db, &new_job("deleted")).await;
-    sqlx::raw_sql("delete from job; select tailcar_publish('mail', 'x')").execute(&db).await.unwrap();
-    queued(&db, &new_job("kept")).await;
+mod needs_session {
+    use super::*;
 
-    tailcar::migrate(&db).await.unwrap();
+    #[testkit::test(OwnSchema, medium)]
+    async fn upgrade_frees_the_ids_of_jobs_that_were_deleted_before_it(db: PgPool) {
+        crate::repair::fixtures::first_release(&db).await;
+        queued(&db, &new_job("deleted")).await;
+        sqlx::raw_sql("delete from job; select tailcar_publish('mail', 'x')").execute(&db).await.unwrap();
+        queued(&db, &new_job("kept")).await;
 
-    queued(&db, &new_job("deleted")).await;
-    assert_eq!(whole(&db, "select count(*) from tailcar_messages").await, 3);
+        tailcar::migrate(&db).await.unwrap();
+
+        queued(&db, &new_job("deleted")).await;
+        assert_eq!(whole(&db, "select count(*) from tailcar_messages").await, 3);
+    }
 }

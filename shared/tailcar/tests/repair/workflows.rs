@@ -130,31 +130,35 @@ async fn refusal_after_a_start_that_may_have_succeeded_keeps_the_workflows_id(db
     }
 }
 
-#[testkit::test(OwnSchema, medium)]
-async fn upgrade_keeps_the_last_workflow_that_the_first_release_may_have_started(db: PgPool) {
-    first_release(&db).await;
-    let redriven_twice = async |name| {
-        let case = Case::new(&db, name).await;
-        for _ in 0..2 {
-            case.attempt_as_first_release(JobStatus::Dead).await;
-            case.redrive_as_first_release().await;
+mod needs_session {
+    use super::*;
+
+    #[testkit::test(OwnSchema, medium)]
+    async fn upgrade_keeps_the_last_workflow_that_the_first_release_may_have_started(db: PgPool) {
+        first_release(&db).await;
+        let redriven_twice = async |name| {
+            let case = Case::new(&db, name).await;
+            for _ in 0..2 {
+                case.attempt_as_first_release(JobStatus::Dead).await;
+                case.redrive_as_first_release().await;
+            }
+            case
+        };
+        let waiting = redriven_twice("waiting").await;
+        let retrying = redriven_twice("retrying").await;
+        retrying.attempt_as_first_release(JobStatus::Retry).await;
+        let dead = redriven_twice("dead").await;
+        dead.attempt_as_first_release(JobStatus::Dead).await;
+        let conflicted = redriven_twice("conflicted").await;
+        conflicted
+            .execute("update job_failure set error = 'the workflow a-1 was started before, with other input' where job_id = $1")
+            .await;
+
+        migrate(&db).await.unwrap();
+        dead.redrive().await;
+
+        for (case, generation) in [(waiting, 1), (retrying, 2), (dead, 2), (conflicted, 2)] {
+            assert_eq!(case.attempt(None).await, generation);
         }
-        case
-    };
-    let waiting = redriven_twice("waiting").await;
-    let retrying = redriven_twice("retrying").await;
-    retrying.attempt_as_first_release(JobStatus::Retry).await;
-    let dead = redriven_twice("dead").await;
-    dead.attempt_as_first_release(JobStatus::Dead).await;
-    let conflicted = redriven_twice("conflicted").await;
-    conflicted
-        .execute("update job_failure set error = 'the workflow a-1 was started before, with other input' where job_id = $1")
-        .await;
-
-    migrate(&db).await.unwrap();
-    dead.redrive().await;
-
-    for (case, generation) in [(waiting, 1), (retrying, 2), (dead, 2), (conflicted, 2)] {
-        assert_eq!(case.attempt(None).await, generation);
     }
 }

@@ -58,14 +58,18 @@ async fn shorter_retention_applies_an_hour_after_the_last_worker_with_a_longer_o
     assert!(get(&tailcar::api::direct(db.clone()), "/pipeline/actions").await.contains("from 365 to 7 days"));
 }
 
-#[testkit::test(Empty, medium)]
-async fn upgrade_stores_the_longest_retention_that_workers_have_used(db: PgPool) {
-    testkit::releases::restore_schema(&db, "57924a00-bank").await;
-    let fleets = "insert into tailcar_outbox.tailcar_retention (retention) values ('35 days');
-                  insert into tailcar_outbox.tailcar_worker_destination values ('mail', '365 days', now())";
-    execute(&db, fleets).await;
+mod needs_session {
+    use super::*;
 
-    tailcar::migrate(&db).await.unwrap();
+    #[testkit::test(Empty, medium)]
+    async fn upgrade_stores_the_longest_retention_that_workers_have_used(db: PgPool) {
+        testkit::releases::restore_schema(&db, "57924a00-bank").await;
+        let fleets = "insert into tailcar_outbox.tailcar_retention (retention) values ('35 days');
+                      insert into tailcar_outbox.tailcar_worker_destination values ('mail', '365 days', now())";
+        execute(&db, fleets).await;
 
-    assert_eq!(text(&db, "select retention from tailcar_outbox.tailcar_retention").await, "365 days");
+        tailcar::migrate(&db).await.unwrap();
+
+        assert_eq!(text(&db, "select retention from tailcar_outbox.tailcar_retention").await, "365 days");
+    }
 }
