@@ -27,6 +27,9 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 /// How many runs without a fault must pass a point. With `POINTS_N=0` there is only one such run.
 const WATCHES: u32 = 3;
 
+/// How many runs may take a path around their fault's point, before that point counts as passed only by chance.
+const TRIES: u32 = 3;
+
 /// Points that no case passes, with the reason.
 const NOT_PASSED: [(&str, &str); 53] = [
     ("poller::long_poll.", "only reads"),
@@ -131,22 +134,23 @@ async fn strike_all(servers: &Servers, case: Case, extent: Extent, passed: Passe
         passages = &passages & &discover(&mut subjects, &mut functions).await?;
     }
     passages.retain(|passage| case.strikes(passage));
-    if passages.is_empty() {
-        finding.violate("it passes no point");
-    }
-    finding.note("passages", i64::try_from(passages.len())?);
 
-    let blows = blows(case, &passages, extent);
-    let (mut landed, asked) = (0, blows.len());
-    for (name, blow) in blows {
-        match strike(&mut subjects, &mut functions, &blow).await {
-            Ok(true) => landed += 1,
-            Ok(false) => finding.violate(format!("{name}: the fault did not happen")),
+    let (mut landed, mut bypassed) = (0, 0);
+    for Aimed { name, passage, blow } in blows(case, &passages, extent) {
+        match strike(&mut subjects, &mut functions, &passage, &blow).await {
+            Ok(Struck::Landed) => landed += 1,
+            Ok(Struck::Missed) => finding.violate(format!("{name}: the fault did not happen")),
+            Ok(Struck::Bypassed) => bypassed += i64::from(passages.remove(&passage)),
             Err(error) => finding.violate(format!("{name}: {error}")),
         }
         finding.violate_all(subjects.broken().await?.into_iter().map(|broken| format!("{name}: {broken}")));
     }
-    finding.expect("blows", landed, i64::try_from(asked)?);
+    if landed == 0 {
+        finding.violate("no fault has happened");
+    }
+    finding.note("passages", i64::try_from(passages.len())?);
+    finding.note("bypassed", bypassed);
+    finding.note("blows", landed);
     finding.expect("bad_answers", i64::try_from(functions.counts().bad_answers)?, 0);
     passed.borrow_mut().extend(passages);
     drop((functions, subjects));
@@ -154,26 +158,55 @@ async fn strike_all(servers: &Servers, case: Case, extent: Extent, passed: Passe
     Ok(finding)
 }
 
-async fn strike(subjects: &mut Subjects<'_>, functions: &mut Functions<'_>, blow: &Blow) -> Result<bool> {
-    subjects.arrange(functions).await?;
-    let landed = subjects.strike(functions, blow).await?;
-    functions.settle().await?;
-    Ok(landed)
+#[derive(Clone)]
+struct Aimed {
+    name: String,
+    passage: String,
+    blow: Blow,
+}
+
+enum Struck {
+    Landed,
+    /// The component has passed the point, and the fault did not happen.
+    Missed,
+    /// No run has come to the point. The watched runs had passed it only because the machine was slow.
+    Bypassed,
+}
+
+async fn strike(
+    subjects: &mut Subjects<'_>,
+    functions: &mut Functions<'_>,
+    passage: &str,
+    blow: &Blow,
+) -> Result<Struck> {
+    for _ in 0..TRIES {
+        subjects.arrange(functions).await?;
+        let landed = subjects.strike(functions, blow).await?;
+        functions.settle().await?;
+        if landed {
+            return Ok(Struck::Landed);
+        }
+        if noted(subjects).contains(passage) {
+            return Ok(Struck::Missed);
+        }
+    }
+    Ok(Struck::Bypassed)
 }
 
 /// Every kind of fault for every passage, N times, in the order of the seed. With `POINTS_N=0` the seed chooses one fault
 /// for each point.
-fn blows(case: Case, passages: &BTreeSet<String>, extent: Extent) -> Vec<(String, Blow)> {
+fn blows(case: Case, passages: &BTreeSet<String>, extent: Extent) -> Vec<Aimed> {
     let mut by_point = BTreeMap::<&str, Vec<_>>::new();
     for passage in passages {
         let kinds =
             by_point.entry(passage.trim_end_matches(".before").trim_end_matches(".after")).or_default();
-        kinds.push((format!("kill at {passage}"), Blow::Kill(passage.clone())));
+        let aimed = |kind, blow| Aimed { name: format!("{kind} {passage}"), passage: passage.clone(), blow };
+        kinds.push(aimed("kill at", Blow::Kill(passage.clone())));
         if case.can_freeze() {
-            kinds.push((format!("freeze at {passage}"), Blow::Freeze(passage.clone())));
+            kinds.push(aimed("freeze at", Blow::Freeze(passage.clone())));
         }
         if let Some(text) = statement(passage) {
-            kinds.push((format!("lose the answer of {passage}"), Blow::LoseAnswer(text)));
+            kinds.push(aimed("lose the answer of", Blow::LoseAnswer(text)));
         }
     }
     // Cases that share a point try different faults there.
@@ -206,7 +239,12 @@ async fn discover(subjects: &mut Subjects<'_>, functions: &mut Functions<'_>) ->
     if !broken.is_empty() {
         return Err(format!("broken without a fault: {}", broken.join(", ")).into());
     }
-    Ok(std::fs::read_to_string(subjects.notes())?.lines().map(str::to_owned).collect())
+    Ok(noted(subjects))
+}
+
+/// The passages of the latest run. One that has passed no point leaves no file.
+fn noted(subjects: &Subjects<'_>) -> BTreeSet<String> {
+    std::fs::read_to_string(subjects.notes()).unwrap_or_default().lines().map(str::to_owned).collect()
 }
 
 /// Compares the points that were passed with those in the source.

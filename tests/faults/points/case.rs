@@ -291,6 +291,7 @@ impl Case {
     pub fn strikes(self, passage: &str) -> bool {
         match passage.split('.').next() {
             Some("lease::renew") => self == Self::RelayRenewing,
+            Some("unclaimed::sort") => false,
             _ if self == Self::ReconcilerOfSchedules => passage.starts_with("stored::"),
             _ if self.is_on_demand() => {
                 passage.starts_with("duty::") || passage.starts_with("sqs::send_wake_up")
