@@ -27,7 +27,7 @@ pub type Passed = Rc<RefCell<BTreeSet<String>>>;
 /// How many runs without a fault must pass a point. With `POINTS_N=0` there is only one such run.
 const WATCHES: u32 = 3;
 
-/// How many runs may take a path around their fault's point, before that point counts as passed only by chance.
+/// How often a fault is tried if the component does not reach its point.
 const TRIES: u32 = 3;
 
 /// Points that no case passes, with the reason.
@@ -169,7 +169,7 @@ enum Struck {
     Landed,
     /// The component has passed the point, and the fault did not happen.
     Missed,
-    /// No run has come to the point. The watched runs had passed it only because the machine was slow.
+    /// No try has reached the point, so the watched runs passed it only by chance, as on a slow machine.
     Bypassed,
 }
 

@@ -291,6 +291,7 @@ impl Case {
     pub fn strikes(self, passage: &str) -> bool {
         match passage.split('.').next() {
             Some("lease::renew") => self == Self::RelayRenewing,
+            // Only a slow run sorts its batch, and no case arranges for that.
             Some("unclaimed::sort") => false,
             _ if self == Self::ReconcilerOfSchedules => passage.starts_with("stored::"),
             _ if self.is_on_demand() => {
