@@ -8,10 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from e2e.support.programs import interrupt, running, until
-from tools.stack import postgres, sql
 from tools.stack.python import environment
-from tools.stack.servers import DATABASE
 
+from .service import Service
 from .workspace import TODAY
 
 # No key prevents a second effect: only the claim does.
@@ -22,26 +21,11 @@ LEFT = WAITING | {"booking succeeded": 3, "export succeeded": 3, "mail succeeded
 """How many jobs a release leaves in each state: parked, blocked by a dead one, and debounced."""
 
 
-class Bank:
-    def __init__(self, server: dict[str, Any]) -> None:
-        TODAY.build("bank", "tailcar")
-        no_aws = {"AWS_ENDPOINT_URL": "http://127.0.0.1:1", "AWS_EC2_METADATA_DISABLED": "true"}
-        self.server, self.variables = server, no_aws | {"DATABASE_URL": postgres.url(server, DATABASE)}
-
-    def rows(self, statement: str) -> Any:
-        return sql.with_outbox(self.server, statement, DATABASE)
-
-    def tailcar(self, *arguments: str) -> None:
-        subprocess.check_call([TODAY.program("tailcar"), *arguments], env=os.environ | self.variables)
+class Bank(Service):
+    WORKER = ("bank", "work", "rust")
 
     def enqueue(self, numbers: Iterable[int]) -> None:
         subprocess.check_call([TODAY.program("bank"), "enqueue", *map(str, numbers)], env=os.environ | self.variables)
-
-    @contextmanager
-    def worker(self) -> Iterator[None]:
-        with running([TODAY.program("bank"), "work", "rust"], env=os.environ | self.variables) as (process, _):
-            yield
-            interrupt(process)
 
     def leave_work_in_every_state(self) -> None:
         self.rows(f"{TABLES}; insert into trouble values ('booking', 1)")

@@ -13,7 +13,7 @@ from tools.stack import postgres
 from tools.stack.paths import PROJECT, TEMPLATE
 from tools.stack.servers import DATABASE
 
-from . import backlog, ledger, stored
+from . import backlog, imports, ledger, stored
 from .bank import Bank
 from .market import EVENT_QUEUES, MarketStack
 
@@ -82,3 +82,10 @@ def test_worker_leaves_work_in_every_state(server):
 
     assert bank.accounts() == [[0, 2, 4], []]
     keep_dump("bank", server)
+
+
+def test_worker_leaves_parents_steps_and_schedules_halfway(server):
+    (service := imports.Imports(server)).leave_work_halfway()
+
+    assert service.states() == imports.LEFT
+    keep_dump("imports", server)
