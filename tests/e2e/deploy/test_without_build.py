@@ -18,7 +18,7 @@ Resources:
 """
 
 
-@pytest.mark.parametrize("config", ["samconfig.toml", "tools/cli/templates/samconfig.toml"])
+@pytest.mark.parametrize("config", ["samconfig.toml", "cli/templates/samconfig.toml"])
 def test_sam_uploads_only_what_it_has_built(servers, tmp_path, config):
     (tmp_path / "samconfig.toml").write_text((PROJECT / config).read_text().replace("@STACK@", "shop"))
     (tmp_path / "template.yaml").write_text(TEMPLATE % ".")

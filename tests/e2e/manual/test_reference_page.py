@@ -6,7 +6,7 @@ import unittest
 
 from tools.stack.paths import PROJECT
 
-BASE, MARKET, CLI = "shared/tailcar/src", "shared/intraday/src", "tools/cli/src"
+BASE, MARKET, CLI = "shared/tailcar/src", "shared/intraday/src", "cli/src"
 WORD = "[A-Z][A-Z0-9_]+"
 
 DEFINED_BY_OTHERS = {

@@ -58,7 +58,7 @@ class Commands(unittest.TestCase):
         self.assert_exist("python3 -m tools.stack", re.findall(r"(?m)^  ([a-z-]+)", stack.__doc__))
 
     def test_subcommands_of_tailcar_exist(self):
-        source = "".join(file.read_text() for file in (PROJECT / "tools/cli/src").rglob("*.rs"))
+        source = "".join(file.read_text() for file in (PROJECT / "cli/src").rglob("*.rs"))
         enums = "".join(re.findall(r"(?ms)^#\[derive\([^)]*Subcommand.*?^}", source))
         variants = re.findall(r"(?<!flatten\)\])\n    ([A-Z]\w+)", enums)
         self.assert_exist("tailcar", [re.sub(r"\B([A-Z])", r"-\1", variant).lower() for variant in variants])

@@ -329,7 +329,7 @@ fn database_that_cannot_be_used_is_named_without_its_password() {
 
 #[test]
 fn template_of_the_market_has_no_edit_that_generating_it_again_would_lose() {
-    assert_says(tailcar("", "init --check --template ../../template.yaml"), 0, "up to date");
+    assert_says(tailcar("", "init --check --template ../template.yaml"), 0, "up to date");
     assert_says(tailcar("", "init --template Cargo.toml --check"), 2, "nothing was written");
 }
 
@@ -337,7 +337,7 @@ fn template_of_the_market_has_no_edit_that_generating_it_again_would_lose() {
 fn init_keeps_batches_and_times_that_fit_and_names_those_that_do_not() {
     let folder = folder("batches");
     let init = |edits: &[(&str, &str)]| {
-        let market = include_str!("../../../template.yaml").to_owned();
+        let market = include_str!("../../template.yaml").to_owned();
         let edited = edits.iter().fold(market, |text, (from, to)| text.replacen(from, to, 1));
         fs::write(folder.join("template.yaml"), &edited).unwrap();
         let said = tailcar_in(&folder, "", "init");
@@ -382,7 +382,7 @@ fn init_keeps_batches_and_times_that_fit_and_names_those_that_do_not() {
 
 #[test]
 fn init_derives_a_destinations_times_from_its_own_timeout_until_that_is_removed() {
-    let (folder, market) = (folder("timeout"), include_str!("../../../template.yaml"));
+    let (folder, market) = (folder("timeout"), include_str!("../../template.yaml"));
     let init = |text: String| {
         fs::write(folder.join("template.yaml"), text).unwrap();
         assert_says(tailcar_in(&folder, "", "init --check"), 1, "out of date");
@@ -409,7 +409,7 @@ fn init_derives_a_destinations_times_from_its_own_timeout_until_that_is_removed(
 #[test]
 fn readme_and_deploy_guide_store_the_secret_with_the_commands_that_init_prints() {
     let folder = folder("secret");
-    fs::copy("../../template.yaml", folder.join("template.yaml")).unwrap();
+    fs::copy("../template.yaml", folder.join("template.yaml")).unwrap();
     fs::write(folder.join("samconfig.toml"), "[default.deploy.parameters]\nstack_name = \"shop-jobs\"")
         .unwrap();
 
@@ -418,7 +418,7 @@ fn readme_and_deploy_guide_store_the_secret_with_the_commands_that_init_prints()
     let commands: Vec<_> =
         said.lines().filter(|line| line.contains("secretsmanager")).map(str::trim).collect();
     assert_eq!(commands.len(), 2, "{said}");
-    for page in ["../../README.md", "../../docs/deploy.md"] {
+    for page in ["../README.md", "../docs/deploy.md"] {
         let text = fs::read_to_string(page).unwrap();
         assert!(commands.iter().all(|command| text.contains(command)), "{page} lacks one of {commands:?}");
     }
@@ -429,7 +429,7 @@ fn init_has_git_ignore_the_builds_of_sam_once() {
     // Outside this repository, which ignores them already.
     let folder = std::env::temp_dir().join(format!("tailcar-{}", uuid::Uuid::new_v4()));
     fs::create_dir(&folder).unwrap();
-    fs::copy("../../template.yaml", folder.join("template.yaml")).unwrap();
+    fs::copy("../template.yaml", folder.join("template.yaml")).unwrap();
     fs::write(folder.join(".gitignore"), "/target").unwrap();
 
     assert_says(tailcar_in(&folder, "", "init"), 0, "now ignores");

@@ -99,7 +99,7 @@ async fn pause_and_a_redrive_of_thousands_look_as_in_the_manual(db: PgPool) {
 
 #[test]
 fn flags_in_the_manual_exist_and_each_action_has_its_reason() {
-    let manual = all_pages(Path::new("../../docs"));
+    let manual = all_pages(Path::new("../docs"));
     let with_flags = Regex::new(r"(?m)(?:`|^[ $]*)tailcar ([a-z][a-z-]+)([^`#&|\n]* --[^`#&|\n]*)").unwrap();
     assert!(with_flags.is_match(&manual));
 
@@ -183,7 +183,7 @@ fn masked(text: &str) -> String {
 }
 
 fn page(name: &str) -> String {
-    fs::read_to_string(format!("../../docs/{name}.md")).unwrap()
+    fs::read_to_string(format!("../docs/{name}.md")).unwrap()
 }
 
 fn all_pages(path: &Path) -> String {
