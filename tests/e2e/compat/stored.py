@@ -21,7 +21,7 @@ from tools.stack import sql
 from tools.stack.servers import DATABASE
 
 FOLDER = Path(__file__).parent
-WRITERS = {"market": RELEASES, "ledger": RELEASES[1:], "bank": RELEASES[2:]}
+WRITERS = {"market": RELEASES, "ledger": RELEASES[1:], "bank": RELEASES[2:], "imports": RELEASES[8:]}
 """The releases that could run each program."""
 
 

@@ -9,19 +9,25 @@ import pytest
 
 from e2e.support.programs import until
 from e2e.support.release import FIRST, LAST
+from tools.stack import sql
 from tools.stack.rehearsal import session
+from tools.stack.servers import DATABASE
 
-from . import bank, clock, ledger, snapshot, stored
+from . import bank, clock, imports, ledger, snapshot, stored
 from .backlog import Backlog
 from .ledger import LedgerStack
 from .market import MarketStack
 from .stack import released_event
 
+PUBLISHED = """
+select destination, tailcar_message(1, job_type, job_id, redrive_generation) from tailcar_job_detail
+ where message_status = 'PUBLISHED'"""
+
 
 def releases(program):
     """Only the oldest and the newest are quick. test_stored.py migrates the others too."""
-    oldest, *between, newest = stored.WRITERS[program]
-    marks = dict.fromkeys([oldest, newest], ()) | dict.fromkeys(between, (pytest.mark.slow,))
+    writers = stored.WRITERS[program]
+    marks = {each: () if each in (writers[0], writers[-1]) else (pytest.mark.slow,) for each in writers}
     return pytest.mark.parametrize("release", [pytest.param(each, id=each.commit, marks=marks[each]) for each in marks])
 
 
@@ -31,8 +37,12 @@ def restore(release, program, server):
     sent = defaultdict(list)
     for destination, messages in stored.messages(release, program).items():
         sent[destination] += [message["Body"] for message in messages]
-    for event in snapshot.rows(server)["outbox_event"]:
-        sent[event["destination"]] += [event["body"]] * (event["status"] == "PUBLISHED")
+    if events := snapshot.rows(server).get("outbox_event"):
+        published = [(event["destination"], event["body"]) for event in events if event["status"] == "PUBLISHED"]
+    else:
+        published = sql.with_outbox(server, PUBLISHED, DATABASE)
+    for destination, body in published:
+        sent[destination].append(body)
     return sent
 
 
@@ -138,3 +148,27 @@ def test_worker_lets_parked_blocked_and_debounced_jobs_wait_and_then_runs_them_o
     assert service.accounts() == [[0, 2, 4, 6], [1, 3]]
     assert sorted(service.done("export")) == sorted(service.done("mail")) == [0, 1, 2, 3, 4, 6]
     assert (service.done("index"), service.states()["index STALE"]) == ([6], 5)
+
+
+@releases("imports")
+def test_worker_resumes_steps_parents_and_stored_schedules_and_repeats_no_effect(server, release):
+    stored.restore(release, "imports", server)
+    service = imports.Imports(server)
+    service.tailcar("migrate")
+    clock.rewind(server)
+    assert service.states() == imports.LEFT
+    assert service.enqueue() == {"KNOWN"}
+    reminders = {effect for effect in service.effects() if " reminder " in effect}
+
+    service.rows("truncate trouble; select tailcar_reschedule_job('summary', 'withdrawn', now())")
+    service.tailcar("redrive", "broken", "--why=repaired", "--yes")
+    clock.elapse(server, "2 days")
+    with service.worker():
+        until(lambda: service.states() == dict.fromkeys(imports.LEFT, "succeeded") | {"broken failed": "dead"})
+        until(lambda: {effect.split()[0] for effect in set(service.effects()) - reminders} >= {"kept", "edited"})
+
+    pages = [f"{name} page {page}" for name in imports.FILES for page in (1, 2, 3)]
+    summaries = [f"{name} has {parts} parts" for name, parts in imports.PARENTS.items()]
+    assert sorted(effect for effect in service.effects() if " reminder " not in effect) == sorted(pages + summaries)
+    assert service.effects().index("halfway page 3") < service.effects().index("behind page 1"), "the turns keep their order"
+    assert service.rows("select result from tailcar_job_status('summary', 'finished')") == [[1]]

@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from e2e.support.release import LAST
+from e2e.support.release import Release
 from tools.stack import servers, sql
 from tools.stack.paths import MARKET_MIGRATIONS
 from tools.stack.servers import DATABASE
@@ -26,7 +26,8 @@ CHANGES = {
     *("tailcar_runner.retention", "tailcar_retention", "lane.expedited_until", "lane.expedited_sequence"),
     *("tailcar_limit.applied_until", "tailcar_limit.applied_id", "tailcar_turn.group_name", "tailcar_turn.changed_by"),
 }
-"""The tables and columns that a migration changes or drops on purpose. The tests of that migration say how."""
+"""The tables and columns of 0.1 that a migration changes or drops on purpose. The tests of that migration say how."""
+CHANGES_SINCE_0_2 = {"outbox.hidden_until"}
 DROPPED_FROM_EVENTS = {"event.event_type", "event.redrive_generation", "event.return_count"}
 DROPPED_FROM_JOBS = {"keeps_workflow", "workflow_generation", "last_ending", "artifact_state", "ready_at", "kept_ordering_key"}
 ONLY_WHILE_UNFINISHED = {"next_attempt_at", "claimed_by", "lease_until", "last_requeued_at", "unrunnable_count", "unrunnable_since"}
@@ -69,6 +70,15 @@ def migrate(server, program):
     assert "is up to date" in tailcar(server, "migrate")
     for file in sorted(MARKET_MIGRATIONS.iterdir()) if program == "market" else []:
         sql.execute(server, f"set role owner; {file.read_text()}", DATABASE)
+
+
+def assert_converted(server, before):
+    """Before 0.2, a job's state was in the table `job`, and its message in `outbox_event`, beside the integration events."""
+    assert snapshot.differences(before, after := snapshot.rows(server), CHANGES | {"job", "outbox_event"}) == set()
+    assert_same_jobs(server, before)
+    events = [event for event in before["outbox_event"] if event["event_type"] == "tailcar-event"]
+    assert snapshot.differences({"event": events}, {"event": after["integration_event"]}, DROPPED_FROM_EVENTS) == set()
+    assert len(after["integration_event"]) == len(events)
 
 
 def assert_same_jobs(server, before):
@@ -114,17 +124,18 @@ def test_stored_database_gets_todays_definitions_and_keeps_its_rows_and_permissi
     create_owner(server)
     stored.restore(release, program, server, owner="owner")
     rows, (allowed, _) = snapshot.rows(server), snapshot.permissions(server)
-    assert {job["status"] for job in rows["job"]} >= {"PENDING", "SUCCEEDED", "DEAD"}
+    is_before_0_2 = "outbox_event" in rows
+    jobs = rows["job"] if is_before_0_2 else [job for (job,) in sql.with_outbox(server, "select to_json(jobs) from jobs", DATABASE)]
+    assert {job["status"] for job in jobs} >= {"PENDING", "SUCCEEDED", "DEAD"}
 
     migrate(server, program)
 
     for schema in definitions if program == "market" else ["tailcar_outbox"]:
         assert snapshot.definitions(server, [schema]) ^ definitions[schema] == set()
-    assert snapshot.differences(rows, after := snapshot.rows(server), CHANGES | {"job", "outbox_event"}) == set()
-    assert_same_jobs(server, rows)
-    events = [event for event in rows["outbox_event"] if event["event_type"] == "tailcar-event"]
-    assert snapshot.differences({"event": events}, {"event": after["integration_event"]}, DROPPED_FROM_EVENTS) == set()
-    assert len(after["integration_event"]) == len(events)
+    if is_before_0_2:
+        assert_converted(server, rows)
+    else:
+        assert snapshot.differences(rows, snapshot.rows(server), CHANGES_SINCE_0_2) == set()
     (now_allowed, possible), memberships = snapshot.permissions(server), sql.execute(server, MEMBERSHIPS)
     for role, before in allowed.items():
         needed = set().union(*(permissions[each] for member, each in memberships if member == role))
@@ -134,7 +145,7 @@ def test_stored_database_gets_todays_definitions_and_keeps_its_rows_and_permissi
         kept |= {each for each in possible if each.startswith(functions)}
         assert now_allowed[role] ^ ((kept | needed) & possible) == set(), role
     assert json.loads(tailcar(server, "status"))["causes"]
-    for job in {job["status"]: job for job in rows["job"] if job["job_type"] != "explain"}.values():
+    for job in {job["status"]: job for job in jobs if job["job_type"] != "explain"}.values():
         shown = json.loads(tailcar(server, "show", job["job_id"]))["job"]
         assert (shown["status"], shown["payload"]) == (job["status"], job["payload"])
 
@@ -143,7 +154,7 @@ def test_stored_database_gets_todays_definitions_and_keeps_its_rows_and_permissi
 def test_upgrade_of_more_than_a_million_jobs_needs_the_command_and_is_refused_in_a_django_deploy(server):
     TODAY.build("tailcar")
     create_owner(server)
-    stored.restore(LAST, "bank", server, owner="owner")
+    stored.restore(Release("57924a00"), "bank", server, owner="owner")
     sql.with_outbox(server, MILLION_JOBS, DATABASE)
 
     with pytest.raises(AssertionError, match="Run `tailcar migrate` at a time that suits you"):

@@ -46,7 +46,7 @@ class Release:
             subprocess.run(["git", f"--git-dir={folder}/none", "apply", patch], cwd=folder, check=True)
 
 
-RELEASES = tuple(map(Release, ["ff18eb1", "52ddbe0", "c84f16d", "bd3dd7c", "5aa0d68", "b027630", "f768761", "57924a00"]))
+RELEASES = tuple(map(Release, ["ff18eb1", "52ddbe0", "c84f16d", "bd3dd7c", "5aa0d68", "b027630", "f768761", "57924a00", "d93f44a0"]))
 """Oldest first. Add each new one."""
 
 FIRST, LAST = RELEASES[0], RELEASES[-1]
