@@ -117,16 +117,13 @@ function classify(error, isDisconnected) {
   return { text, ...([...chain].map(Object).map(meaning).find(Boolean) ?? otherwise) };
 }
 
-function meaning({ kind, wait, reason, code, where }) {
+function meaning({ kind, wait, reason, code, constraint }) {
   if (["transient", "permanent", "later", "busy", "group_busy", "blocked", "unrunnable"].includes(kind)) return { kind, wait, reason };
   if (["40001", "40P01", "55P03"].includes(code)) return { kind: "blocked", reason: "LOCK" };
   if (code === "25006") return { kind: "blocked", reason: "CONNECTION" };
   if (code === "TC002") return { kind: "permanent", reason: "TRANSACTION_ENDED" };
-  if (code !== "23505" && code !== "22023") return;
-  if (/^.*tailcar_publish\(/.test(where)) return { kind: "permanent", reason: "BAD_EVENT" };
-  if (/^.*tailcar_(enqueue|try_enqueue|write_|set_schedule)/.test(where)) {
-    return { kind: "permanent", reason: code === "23505" ? "JOB_CONFLICT" : "BAD_PAYLOAD" };
-  }
+  const refusal = /^tailcar_(bad_payload|job_conflict|bad_event)$/.exec(constraint);
+  if (refusal) return { kind: "permanent", reason: refusal[1].toUpperCase() };
 }
 
 // Without the values of a statement, which Drizzle adds to its message.

@@ -50,13 +50,9 @@ TRANSIENT_CODES = CONTENTION_CODES | {
     "28P01",  # the password is wrong, as while it is being rotated
     "58030",  # the server's disk fails
 }
-# A handler may itself publish an event or enqueue a job. If the outbox's SQL function refuses that as a duplicate (23505) or as
-# invalid (22023), a retry cannot help. This maps the function's name and the SQLSTATE to the reason with which the handler's job
-# dies.
-REFUSALS = {
-    r"\btailcar_publish\(": {"23505": "BAD_EVENT", "22023": "BAD_EVENT"},
-    r"\btailcar_(enqueue|try_enqueue|write_|set_schedule)": {"23505": "JOB_CONFLICT", "22023": "BAD_PAYLOAD"},
-}
+# If the outbox refuses a job or an event that a handler writes, a retry cannot help. The error's constraint then names the reason
+# with which the handler's job dies.
+REFUSAL = re.compile(r"tailcar_(bad_payload|job_conflict|bad_event)")
 # The most characters of an error that are stored with a job.
 TEXT_MAX = 2000
 # This attribute is set on an error that an ORM raised because it lost its connection to the outbox's database, or could not open
@@ -168,8 +164,8 @@ def _refusal(error: BaseException) -> str | None:
     """Returns the reason for which the job must die, if `error` says that an event or job from its handler was refused."""
     if hasattr(error, UNSENDABLE):
         return "BAD_EVENT"
-    raised_in = _diagnostic(error, "context", "context").partition("\n")[0]
-    return next((reasons.get(sqlstate(error) or "") for name, reasons in REFUSALS.items() if re.search(name, raised_in)), None)
+    refusal = REFUSAL.fullmatch(_diagnostic(error, "constraint_name", "constraint_name"))
+    return refusal[1].upper() if refusal else None
 
 
 def _is_from_pooler(error: BaseException) -> bool:

@@ -6,12 +6,8 @@ CREATE OR REPLACE FUNCTION tailcar_add_parts(parent_id text, parts json)
  SECURITY DEFINER
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
-declare
-    error constant text := case when parent_id is null then 'parent_id is missing' else tailcar_parts_error(parts) end;
 begin
-    if error is not null then
-        raise invalid_parameter_value using message = error;
-    end if;
+    perform tailcar_reject_job(case when parent_id is null then 'parent_id is missing' else tailcar_jobs_error(parts, 'parts', 1) end);
     return query select part.job_id, part.outcome from tailcar_insert_parts(tailcar_full_id(parent_id), parts) as part;
 end
 $function$;

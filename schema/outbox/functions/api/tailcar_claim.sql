@@ -30,7 +30,7 @@ declare
     has_handler boolean;
 begin
     if lease not between interval '1 microsecond' and interval '1 day' then
-        raise invalid_parameter_value using message = 'lease is not above zero and at most a day';
+        raise invalid_parameter_value using message = 'lease must be greater than zero and at most one day';
     end if;
     answered := tailcar_claim_job(destination, asked.job_id, asked.generation, lease, true);
     job_id := asked.job_id;
@@ -40,7 +40,7 @@ begin
         -- if the caller has passed a null lease because it has no time left. Its message then goes behind those that are waiting.
         --
         -- A message of the smoke test stays in the queue, because that test purges the queue to simulate a lost message.
-        perform tailcar_resend(asked.job_id, greatest(next_attempt_at, now()))
+        perform tailcar_resend(array[asked.job_id], array[greatest(next_attempt_at, now())])
            from outbox
           where outbox.job_id = asked.job_id and outbox.job_type <> 'tailcar-smoke';
         action := case when found then 'DELETE' else 'KEEP' end;

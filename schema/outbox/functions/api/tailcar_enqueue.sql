@@ -11,12 +11,9 @@ CREATE OR REPLACE FUNCTION tailcar_enqueue(jobs json, report_conflicts boolean D
 AS $function$
 #variable_conflict use_column
 declare
-    error text := tailcar_enqueue_error(jobs);
-    job   record;
+    job record;
 begin
-    if error is not null then
-        raise exception '%', error using errcode = 'invalid_parameter_value';
-    end if;
+    perform tailcar_reject_job(tailcar_jobs_error(jobs, 'jobs', 0));
     for job in select * from tailcar_insert_jobs(jobs) with ordinality as inserted (id, outcome, difference, place) loop
         if job.outcome = 'CONFLICT' and not report_conflicts then
             perform tailcar_enqueue_conflict(format('jobs[%s]: job %s', job.place - 1, job.id), job.difference);

@@ -16,13 +16,10 @@ CREATE OR REPLACE FUNCTION tailcar_enqueue_parent(
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    error constant text := coalesce(tailcar_key_error(key), tailcar_group_error(group_name),
-                                    tailcar_job_error(job_type, payload, null, null, null), tailcar_parts_error(parts));
     difference text;
 begin
-    if error is not null then
-        raise invalid_parameter_value using message = error;
-    end if;
+    perform tailcar_reject_job(coalesce(tailcar_job_error(job_type, payload), tailcar_payload_error(payload),
+                                        tailcar_jobs_error(parts, 'parts', 1)));
     select * into job_id, outcome, difference
       from tailcar_insert_parts(null, json_build_array(json_build_object(
                'job_type', job_type, 'payload', payload, 'key', key, 'group', group_name, 'parts', parts, 'dead_parts', dead_parts)));

@@ -29,7 +29,7 @@ begin
     action := case ended.outcome when 'lost' then 'KEEP' else 'DELETE' end;
     if ended.outcome = 'waiting' then
         -- The caller needs no SQS client, so even a short wait is spent in the outbox.
-        perform tailcar_resend(job_id, ended.due);
+        perform tailcar_resend(array[job_id], array[ended.due]);
     end if;
 end
 $function$;

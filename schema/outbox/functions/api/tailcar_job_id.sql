@@ -14,11 +14,12 @@ declare
     error     text;
 begin
     if job_type = '' then
-        raise exception 'job_type is empty' using errcode = 'invalid_parameter_value';
+        error := 'job_type is empty';
+    elsif json_typeof(identity) <> 'object' then
+        error := format('identity is %s, not an object of texts and whole numbers', json_typeof(identity));
     end if;
-    if json_typeof(identity) <> 'object' then
-        raise exception 'identity is %, not an object of texts and whole numbers', json_typeof(identity)
-            using errcode = 'invalid_parameter_value';
+    if error is not null then
+        perform tailcar_outbox.tailcar_reject_job(error);
     end if;
 
     select min(case
@@ -39,7 +40,7 @@ begin
                else true
            end;
     if error is not null then
-        raise exception '%', error using errcode = 'invalid_parameter_value',
+        raise invalid_parameter_value using message = error, constraint = 'tailcar_bad_payload',
             detail = format('It is the identity %s of a job of type %s.', left(identity::text, 500), to_json(job_type));
     end if;
 

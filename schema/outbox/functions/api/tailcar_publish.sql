@@ -56,7 +56,7 @@ begin
             destination)
     end;
     if error is not null then
-        raise exception '%', error using errcode = 'invalid_parameter_value';
+        raise invalid_parameter_value using message = error, constraint = 'tailcar_bad_event';
     end if;
 
     if trace is not null then
@@ -76,7 +76,7 @@ begin
     end loop;
     if (known.body, known.attributes, known.ordering_key) is distinct from (body, texts, ordering_key) then
         raise exception 'an event with the id % was published before, with other content', pg_catalog.to_json(id)
-            using errcode = 'unique_violation';
+            using errcode = 'unique_violation', constraint = 'tailcar_bad_event';
     end if;
     return known.event_id;
 end

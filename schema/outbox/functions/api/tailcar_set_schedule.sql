@@ -22,7 +22,7 @@ declare
     known   tailcar_stored_schedule;
 begin
     if invalid.message is not null then
-        raise invalid_parameter_value using message = invalid.message, column = invalid.argument;
+        raise invalid_parameter_value using message = invalid.message, column = invalid.argument, constraint = 'tailcar_bad_payload';
     end if;
     select $1, $2, array_to_string(tailcar_cron_fields($3), ' '), $4, $5, $6, $7, extract(epoch from clock_timestamp()) * 1000000
       into asked.job_type, asked.key, asked.cron, asked.zone, asked.payload, asked.group_name, asked.unset_fields, asked.version;

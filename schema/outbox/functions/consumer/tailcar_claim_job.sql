@@ -115,7 +115,7 @@ begin
     elsif result.answer = 'early' then
         result.wait := nullif(greatest(case when its.status <> 'CLAIMED' then its.next_attempt_at end, paused, now()) - now(), '0');
         if tailcar_waits_in_outbox(its, its.next_attempt_at) then
-            perform tailcar_resend(id, its.next_attempt_at);
+            perform tailcar_resend(array[id], array[its.next_attempt_at]);
             result.answer := 'in_outbox';
         end if;
     elsif result.answer in ('stale', 'expired', 'exhausted') then

@@ -1,6 +1,6 @@
 -- Compares a request with the existing job of the same id. Returns null if the request only repeats it, and otherwise what differs:
--- TYPE, PAYLOAD, DESTINATION, WINDOW, GROUP, TIME, or CANCELLED if the service itself has cancelled the job. A null destination is
--- not compared. If the job is gone, it had finished long ago and the janitor has just deleted it, so the result is null.
+-- TYPE, PAYLOAD, DESTINATION, WINDOW, GROUP, TIME, or CANCELLED if the service itself has cancelled the job. If the job is gone, it had
+-- finished long ago and the janitor has just deleted it, so the result is null.
 --
 -- What an operator has done to the job is no difference, since a redelivered webhook must not fail because of that.
 CREATE OR REPLACE FUNCTION tailcar_difference(
@@ -32,7 +32,9 @@ begin
         select case
             when job.job_type <> job_type collate "C" then 'TYPE'
             when job.payload <> payload then 'PAYLOAD'
-            when job.destination <> destination collate "C" then 'DESTINATION'
+            -- A destination that comes from the job type is not compared, since the type may have had another when the job was written.
+            when job.destination <> coalesce(destination, (select job_type where not exists (
+                     select from tailcar_job_type as known where known.job_type = job_type collate "C"))) collate "C" then 'DESTINATION'
             when (job.dataset, job.window_start, job.window_generation)
                  is distinct from (dataset collate "C", window_start, window_generation) then 'WINDOW'
             when job.requested_at is not null and job.group_name is distinct from group_name collate "C" then 'GROUP'

@@ -6,7 +6,7 @@ CREATE OR REPLACE FUNCTION tailcar_due_at(run_at timestamp with time zone)
 AS $function$
 begin
     if run_at >= '10000-01-01 00:00Z' then
-        raise invalid_parameter_value using message = 'run_at is after the year 9999';
+        perform tailcar_reject_job('run_at is after the year 9999');
     end if;
     return case when run_at > clock_timestamp() then run_at end;
 end

@@ -1,8 +1,7 @@
 -- Raises the error for a request that differs from the job with its id. `job` names that job, and `difference` comes from
 -- tailcar_difference. The error's detail has the job's `id` and that word, for a library that cannot tell which part has conflicted.
 --
--- This function's name must begin with tailcar_enqueue. When a handler fails with this error, the consumer finds that prefix in the
--- error's context, and so knows that a retry would not help (see JOB_WRITERS in shared/tailcar/src/job/bad_write.rs).
+-- The field `constraint` tells hosts that a retry would not help, as in tailcar_reject_job.
 CREATE OR REPLACE FUNCTION tailcar_enqueue_conflict(job text, difference text, id text DEFAULT NULL::text)
  RETURNS void
  LANGUAGE plpgsql
@@ -16,6 +15,7 @@ begin
             when 'PARTS' then ' already exists without parts: use another key'
             else pg_catalog.format(' already exists with another %s: add the value that differs to its key', lower(difference))
         end,
+        constraint = 'tailcar_job_conflict',
         detail = pg_catalog.concat_ws(' ', id, difference),
         hint = 'To keep the existing job without an error, use ignore_conflict in a library or in a part. '
                'For a job without a group, tailcar_try_enqueue_job does the same.';

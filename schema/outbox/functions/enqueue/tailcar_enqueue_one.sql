@@ -1,4 +1,4 @@
--- Validates and enqueues one job for the functions in api/ and for the Python library. The outcome is CREATED, KNOWN or CONFLICT,
+-- Enqueues one job for the functions in api/ and for the Python library. The outcome is CREATED, KNOWN or CONFLICT,
 -- and `difference` says what conflicts (see tailcar_difference). A conflict raises an error unless reports_conflict is true.
 CREATE OR REPLACE FUNCTION tailcar_enqueue_one(
     job_type text,
@@ -18,20 +18,12 @@ CREATE OR REPLACE FUNCTION tailcar_enqueue_one(
  RETURNS record
  LANGUAGE plpgsql
 AS $function$
-declare
-    error text;
 begin
-    -- Each transaction prepares only the expressions that it reaches, so the usual request is spared the full checks.
-    if (job_type <> '' and pg_catalog.jsonb_typeof(payload) = 'object' and key is distinct from ''
-        and pg_catalog.num_nonnulls(destination, max_attempts, max_age, group_name) = 0
-        and tailcar_outbox.tailcar_payload_is_small(payload)) is not true
-    then
-        error := coalesce(tailcar_outbox.tailcar_key_error(key), tailcar_outbox.tailcar_group_error(group_name),
-                          tailcar_outbox.tailcar_job_error(job_type, payload, destination, max_attempts, max_age));
-        if error is not null then
-            raise invalid_parameter_value using message = error;
-        end if;
-        max_age := pg_catalog.make_interval(secs => pg_catalog.ceil(extract(epoch from max_age)));
+    if not tailcar_outbox.tailcar_payload_is_small(payload) then
+        perform tailcar_outbox.tailcar_reject_job(tailcar_outbox.tailcar_payload_error(payload));
+    end if;
+    if max_age > '0' then
+        max_age := pg_catalog.make_interval(secs => least(pg_catalog.ceil(extract(epoch from max_age)), 1e12));
     end if;
     job_id := tailcar_outbox.tailcar_id_of_key(job_type, key);
     outcome := tailcar_outbox.tailcar_write_job(job_id, job_type, destination, payload, max_attempts, max_age, key, run_at, null, null,

@@ -1,5 +1,5 @@
 -- Enqueues a JSON array of jobs, and returns, in order, CREATED, KNOWN or CONFLICT for each. `difference` says what conflicts (see
--- tailcar_difference). The caller must have validated the jobs, as the libraries and tailcar_enqueue do. Other programs should call
+-- tailcar_difference). The caller must have validated the JSON, as the libraries and tailcar_enqueue do. Other programs should call
 -- tailcar_enqueue. Only tailcar_insert_parts, which also counts the parts, passes a `parent`.
 --
 -- The migrator finds an outbox of any release by this function's name.
@@ -23,7 +23,7 @@ begin
       into ids, results
       from (select coalesce(job_id, case when identity is null then tailcar_id_of_key(job_type, key) else tailcar_job_id(job_type, identity) end)
                        as id,
-                   job_type, coalesce(destination, tailcar_destination_of(job_type)) as destination, coalesce(payload, '{}') as payload,
+                   job_type, destination, coalesce(payload, '{}') as payload,
                    max_attempts, max_age_seconds, coalesce(key, identity ->> 'key') as key, run_at, ordering_key, trace_header, "group",
                    case when num_nonnulls(artifact, "window", unset_fields, parent) > 0
                         then jsonb_strip_nulls(jsonb_build_object('artifact', artifact, 'window', "window", 'unset_fields', unset_fields,

@@ -1,5 +1,5 @@
 -- Inserts jobs with their rows in the outbox. Returns for each CREATED, KNOWN if it repeats an existing job, or else what differs
--- from that job (see tailcar_difference). A null max_attempts or max_age comes from the job type.
+-- from that job (see tailcar_difference). A null destination, max_attempts or max_age comes from the job type.
 --
 -- The arrays have an element for each job, and one that would have only nulls may be null. `extras` has what few jobs need: an object
 -- with any of `artifact`, `window`, `unset_fields`, `parent_id` and `size`.
@@ -30,13 +30,17 @@ declare
     created text[];
     -- For each job, whether this call has written it. Null means that it has written all.
     are_new boolean[];
-    sizes   jsonb;
 begin
+    perform tailcar_reject_job(tailcar_job_error(type, payload, key, coalesce(queue, tailcar_destination_of(type)), attempts, age,
+                                                 group_name, id))
+       from unnest(job_ids, job_types, destinations, payloads, $5, max_ages, keys, group_names)
+         as asked (id, type, queue, payload, attempts, age, key, group_name);
+
     with written as (
         insert into job (job_id, job_type, destination, payload, payload_bytes, unset_fields, job_key, group_name, ordering_key,
                          trace_header, requested_at, requested_delay, artifact_key, artifact_offset, artifact_length,
                          dataset, window_start, window_generation, parent_id, part_size)
-        select id, type, tailcar_checked_destination(id, type, attempts, age, queue), payload,
+        select id, type, coalesce(queue, tailcar_destination_of(type)), payload,
                case when not tailcar_payload_is_small(payload) then tailcar_payload_bytes(payload) end, extra -> 'unset_fields',
                left(key, 256), group_name, ordering_key, trace_header,
                coalesce(tailcar_due_at(run_at), clock_timestamp()), tailcar_due_at(run_at) - clock_timestamp(),
@@ -44,16 +48,13 @@ begin
                extra #>> '{window, dataset}', (extra #>> '{window, start}')::timestamptz, (extra #>> '{window, generation}')::integer,
                extra ->> 'parent_id', case when extra ? 'parent_id' then coalesce((extra ->> 'size')::bigint, 1) end
           from (select *
-                  from unnest(job_ids, job_types, destinations, payloads, $5, max_ages, keys, run_ats, ordering_keys, trace_headers,
-                              group_names, extras) with ordinality
-                    as asked (id, type, queue, payload, attempts, age, key, run_at, ordering_key, trace_header, group_name, extra, place)
+                  from unnest(job_ids, job_types, destinations, payloads, keys, run_ats, ordering_keys, trace_headers, group_names, extras)
+                       with ordinality as asked (id, type, queue, payload, key, run_at, ordering_key, trace_header, group_name, extra, place)
                  order by id collate "C", place) as sorted -- so that overlapping calls do not deadlock
             on conflict do nothing
-        returning job_id, payload_bytes
+        returning job_id
     )
-    select array_agg(job_id), jsonb_object_agg(job_id, payload_bytes) filter (where payload_bytes is not null)
-      into created, sizes
-      from written;
+    select array_agg(job_id) into created from written;
     if cardinality(created) is distinct from cardinality(job_ids) then
         are_new := array(select (row_number() over (partition by id order by place) = 1
                                  and id collate "C" in (select unnest(created))) is true
@@ -61,28 +62,21 @@ begin
                           order by place);
     end if;
 
-    insert into outbox (job_id, destination, job_type, ordering_key, trace_header, payload_bytes, has_window, enqueued_at,
-                        max_attempts, max_age, awaits_max_attempts, awaits_max_age, turn_group, is_parked, next_attempt_at, send_at,
-                        parent_id, part_size)
-    select id, queue, type, ordering_key, trace_header, (sizes ->> id)::integer, extra #>> '{window, dataset}' is not null,
-           greatest(run_at, clock_timestamp()),
-           coalesce(attempts, known.max_attempts, tailcar_default_attempts()), coalesce(age, known.max_age),
-           attempts is null and known.job_type is null, age is null and known.job_type is null,
-           line.name, line.name is not null, greatest(run_at, now()), case when line.name is null then greatest(run_at, now()) end,
-           extra ->> 'parent_id', case when extra ? 'parent_id' then coalesce((extra ->> 'size')::bigint, 1) end
-      from unnest(job_ids, job_types, destinations, $5, max_ages, run_ats, ordering_keys, trace_headers, group_names, extras, are_new)
-           with ordinality as asked (id, type, queue, attempts, age, run_at, ordering_key, trace_header, group_name, extra, is_new, place)
-      left join tailcar_job_type as known on known.job_type = type collate "C"
-      left join tailcar_limit as rule on rule.destination = queue collate "C"
-     cross join lateral (select tailcar_turn_group(group_name, type, rule)) as line (name)
-     where is_new is not false
-     order by place; -- a group's jobs run in this order
+    insert into outbox
+    select (built).*
+      from (select tailcar_outbox_row(row(request.*)::job, run_at, attempts, age, known, rule) as built
+              from unnest(job_ids, $5, max_ages, run_ats, are_new) with ordinality as asked (id, attempts, age, run_at, is_new, place)
+             cross join lateral (select * from job where job_id = id collate "C" offset 0) as request
+              left join tailcar_job_type as known on known.job_type = request.job_type collate "C"
+              left join tailcar_limit as rule on rule.destination = request.destination
+             where is_new is not false
+             order by place) as new; -- a group's jobs run in this order
 
     if extras is not null then
         if exists (select from unnest(extras) as extra
                     where (extra #>> '{artifact, offset}')::bigint < 0 or (extra #>> '{artifact, length}')::bigint <= 0
                        or (extra #>> '{window, start}')::timestamptz not between '1677-09-22Z' and '2262-04-11Z') then
-            raise check_violation using message = 'an artifact''s part or a window''s start is out of range';
+            perform tailcar_reject_job('an artifact''s part or a window''s start is out of range');
         end if;
         insert into job_artifact (job_id, artifact_key)
         select id, extra #>> '{artifact, key}'

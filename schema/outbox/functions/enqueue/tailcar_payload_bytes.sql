@@ -9,7 +9,7 @@ declare
     bytes constant integer := octet_length(tailcar_payload_text(payload));
 begin
     if bytes is null then
-        raise invalid_parameter_value using message = tailcar_payload_error(payload);
+        perform tailcar_reject_job(tailcar_payload_error(payload));
     end if;
     return case when bytes > 131072 then bytes end;
 end

@@ -25,9 +25,14 @@ AS $function$
 #variable_conflict use_variable
 declare
     moment constant timestamptz := clock_timestamp();
+    queue  constant text := coalesce(destination, tailcar_destination_of(job_type));
+    error  constant text := tailcar_job_error(job_type, payload, key, queue, max_attempts, max_age, group_name, job_id);
     due_at timestamptz;
     bytes  integer;
 begin
+    if error is not null then
+        perform tailcar_reject_job(error);
+    end if;
     if not tailcar_payload_is_small(payload) then
         bytes := tailcar_payload_bytes(payload);
     end if;
@@ -38,35 +43,20 @@ begin
     with written as (
         insert into job as job (job_id, job_type, destination, payload, payload_bytes, unset_fields, job_key, group_name,
                                 ordering_key, trace_header, requested_at, requested_delay)
-        values (job_id, job_type,
-                tailcar_checked_destination(
-                    job_id, job_type, max_attempts, max_age,
-                    coalesce(destination, (select known.destination from tailcar_job_type as known
-                                            where known.job_type = job_type collate "C"), job_type)),
-                payload, bytes, unset_fields, left(key, 256), group_name, ordering_key, trace_header,
+        values (job_id, job_type, queue, payload, bytes, unset_fields, left(key, 256), group_name, ordering_key, trace_header,
                 coalesce(due_at, moment), due_at - moment)
             on conflict do nothing
-        returning job.destination as queue
+        returning job.*
     )
-    insert into outbox (job_id, destination, job_type, ordering_key, trace_header, payload_bytes, enqueued_at, max_attempts, max_age,
-                        awaits_max_attempts, awaits_max_age, turn_group, is_parked, next_attempt_at, send_at)
-    select job_id, queue, job_type, ordering_key, trace_header, bytes, coalesce(due_at, moment),
-           coalesce(max_attempts, known.max_attempts, tailcar_default_attempts()), coalesce(max_age, known.max_age),
-           max_attempts is null and known.job_type is null, max_age is null and known.job_type is null,
-           line.name, line.name is not null, coalesce(due_at, now()), case when line.name is null then coalesce(due_at, now()) end
-      from written
-      left join tailcar_job_type as known on known.job_type = job_type collate "C"
-      left join tailcar_limit as rule on rule.destination = queue
-     cross join lateral (select tailcar_turn_group(group_name, job_type, rule)) as line (name);
+    insert into outbox
+    select (built).*
+      from (select tailcar_outbox_row(row(written.*)::job, due_at, max_attempts, max_age, known, rule) as built
+              from written
+              left join tailcar_job_type as known on known.job_type = job_type collate "C"
+              left join tailcar_limit as rule on rule.destination = queue collate "C") as new;
     if found then
         return 'CREATED';
     end if;
-    -- A destination that was taken from the job type is not compared, since the type may have had another one when the job was first
-    -- enqueued.
-    return coalesce(tailcar_difference(job_id, job_type,
-                                       coalesce(destination, (select job_type where not exists (
-                                           select from tailcar_job_type as known where known.job_type = job_type collate "C"))),
-                                       payload, group_name, due_at),
-                    'KNOWN');
+    return coalesce(tailcar_difference(job_id, job_type, destination, payload, group_name, due_at), 'KNOWN');
 end
 $function$;

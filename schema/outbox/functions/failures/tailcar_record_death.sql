@@ -30,10 +30,13 @@ begin
           from tailcar_job_type as failure
           join job on job_id = its.job_id
          where failure.job_type = (select failure_job_type from tailcar_job_type where job_type = its.job_type)
-        returning job_id, job_type, destination, trace_header, payload_bytes
+        returning *
     )
-    insert into outbox (job_id, job_type, destination, trace_header, payload_bytes, is_failure_job, max_attempts, send_at)
-    select *, true, (select max_attempts from tailcar_job_type where job_type = written.job_type collate "C"), now() from written;
+    insert into outbox
+    select (built).*
+      from (select tailcar_outbox_row(row(written.*)::job, null, null, null, known) as built
+              from written
+              join tailcar_job_type as known on known.job_type = written.job_type collate "C") as new;
     return dead;
 end
 $function$;

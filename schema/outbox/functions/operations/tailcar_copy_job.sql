@@ -26,7 +26,6 @@ CREATE OR REPLACE FUNCTION tailcar_copy_job(
 AS $function$
 #variable_conflict use_variable
 declare
-    error    constant text := tailcar_job_error('any', coalesce(payload, '{}'), null, null, null);
     digest   text;
     seen     jsonb;
     original tailcar_job_detail;
@@ -40,9 +39,7 @@ declare
     copy_id  text;
     parent   text;
 begin
-    if error is not null then
-        raise invalid_parameter_value using message = error;
-    end if;
+    perform tailcar_reject_job(coalesce(tailcar_job_error('any', coalesce(payload, '{}')), tailcar_payload_error(payload)));
     digest := encode(sha256(convert_to(payload::text, 'UTF8')), 'hex');
     if preview is not null then
         -- The lock makes a second confirmation wait for the first.

@@ -18,32 +18,26 @@ begin
          where job_id = any(array[id collate "C"])
         returning job_death.*, due_at, send_from, place
     ), revived as (
-        insert into outbox (job_id, destination, job_type, ordering_key, trace_header, payload_bytes, is_failure_job, has_window, created_at,
-                            enqueued_at, next_attempt_at, max_attempts, max_age, awaits_max_attempts, awaits_max_age, last_ending,
-                            turn_group, is_parked, send_at, send_round, redrive_generation, workflow_generation, parent_id, part_size,
-                            is_parent, step)
-        select dead.job_id, dead.destination, dead.job_type, ordering_key, trace_header, payload_bytes, death is not null,
-               dataset is not null, created_at,
-               -- Its age counts from when its message is sent: a slow redrive must not let it expire.
-               send_from, due_at, max_attempts, max_age, awaits_max_attempts, awaits_max_age,
-               case when last_ending = 'process' then last_ending end,
-               turn_group, turn_group is not null,
-               case when turn_group is null and dead.job_type <> 'tailcar-event' then send_from end,
-               send_round + 1, redrive_generation + 1,
-               -- A service such as Temporal recognises a repeated start by the workflow's id, which ends in this number. So the job
-               -- gets a new one only if it has certainly started no workflow: the id belongs to a workflow with other input, or the
-               -- service has refused the job's only try with it.
-               case when dead_reason = 'WORKFLOW_CONFLICT'
-                         or dead_reason = 'WORKFLOW_REFUSED' and attempt_count + blocked_count + deferred_count = 1
-                            and workflow_generation = redrive_generation
-                    then redrive_generation + 1
-                    else workflow_generation
-               end,
-               job.parent_id, part_size, (select true from job_parent where job_id = dead.job_id) is not null,
-               coalesce((select step from job_step where job_id = dead.job_id), 0)
-          from dead
-         cross join lateral (select * from job where job_id = dead.job_id offset 0) as job
-         order by place
+        insert into outbox
+        select (built).*
+          from (select tailcar_outbox_row(
+                           row(request.*)::job, due_at, max_attempts, max_age, null, null, awaits_max_attempts, awaits_max_age,
+                           redrive_generation + 1,
+                           -- A service such as Temporal recognises a repeated start by the workflow's id, which ends in this number. So
+                           -- the job gets a new one only if it has certainly started no workflow: the id belongs to a workflow with
+                           -- other input, or the service has refused the job's only try with it.
+                           case when dead_reason = 'WORKFLOW_CONFLICT'
+                                     or dead_reason = 'WORKFLOW_REFUSED' and attempt_count + blocked_count + deferred_count = 1
+                                        and workflow_generation = redrive_generation
+                                then redrive_generation + 1
+                                else workflow_generation
+                           end,
+                           send_round + 1, send_from, turn_group, case when last_ending = 'process' then last_ending end,
+                           is_parent => (select true from job_parent where job_id = dead.job_id) is not null,
+                           step => coalesce((select step from job_step where job_id = dead.job_id), 0)) as built
+                  from dead
+                 cross join lateral (select * from job where job_id = dead.job_id offset 0) as request
+                 order by place) as returning_jobs
         returning job_id, job_type, is_parent
     )
     select array(select job_id from revived where is_parent), array(select job_id from revived where job_type = 'tailcar-event')

@@ -22,12 +22,12 @@ declare
 begin
     if parent is not null then
         if not tailcar_hold_parent(parent) then
-            raise invalid_parameter_value using message = format('no part can be added to job %s: %s', left(parent, 64), case
+            perform tailcar_reject_job(format('no part can be added to job %s: %s', left(parent, 64), case
                 when tailcar_job_state(parent) is null then 'there is no such job'
                 when not exists (select from job_parent where job_id = parent collate "C") then 'it was not enqueued with parts'
                 when (select released_at from job_parent where job_id = parent collate "C") is null then 'it was cancelled'
                 else 'its parts had all ended, so it was released. Add parts from a part''s handler, or in the transaction that enqueues it'
-            end);
+            end));
         end if;
         select * into above from job_parent where job_id = parent collate "C";
     end if;
@@ -37,15 +37,12 @@ begin
           from rows from (tailcar_insert_jobs(jobs, parent), json_array_elements(jobs)) as inserted (id, outcome, difference, job)
          cross join json_to_record(job) as fields (job_type text, key text, parts json, dead_parts text, size bigint, ignore_conflict boolean)
     loop
-        if asked.size is not null and parent is null then
-            raise invalid_parameter_value using message = 'only a part has a size';
-        elsif asked.size not between 1 and 1000000000000 then
-            raise invalid_parameter_value using message = 'size is not a whole number between 1 and 1000000000000';
-        elsif asked.dead_parts not in ('hold', 'count') then
-            raise invalid_parameter_value using message = 'dead_parts is neither hold nor count';
-        elsif asked.dead_parts = 'count' and asked.parts is null then
-            raise invalid_parameter_value using message = 'dead_parts applies only to a job with parts';
-        end if;
+        perform tailcar_reject_job(case
+            when asked.size is not null and parent is null then 'only a part has a size'
+            when asked.size not between 1 and 1000000000000 then 'size must be a whole number from 1 to 1000000000000'
+            when asked.dead_parts not in ('hold', 'count') then 'dead_parts must be ''hold'' or ''count'''
+            when asked.dead_parts = 'count' and asked.parts is null then 'dead_parts applies only to a job with parts'
+        end);
 
         if asked.outcome = 'KNOWN' then
             select case when parent is not null and parent_id is distinct from parent collate "C" then 'PARENT'
@@ -66,7 +63,7 @@ begin
 
         if asked.outcome = 'CREATED' and asked.parts is not null then
             if above.depth >= depth_max then
-                raise invalid_parameter_value using message = format('parts are nested more than %s levels deep', depth_max);
+                perform tailcar_reject_job(format('parts are nested more than %s levels deep', depth_max));
             end if;
             insert into job_parent (job_id, destination, depth, counts_dead)
             select job_id, destination, coalesce(above.depth, 0) + 1, asked.dead_parts is not distinct from 'count'
@@ -87,8 +84,7 @@ begin
           join tailcar_limit as rule
             on rule.in_order and rule.destination = coalesce(part.destination, tailcar_destination_of(part.job_type)) collate "C")
     then
-        raise invalid_parameter_value
-            using message = 'dead parts cannot be counted if the parts run in order, since a dead one blocks those behind it';
+        perform tailcar_reject_job('dead parts cannot be counted if the parts run in order, since a dead one blocks those behind it');
     elsif parent is not null then
         perform tailcar_note_parts(parent, parts => created, size => sizes);
     end if;

@@ -18,9 +18,9 @@ begin
         with stand_in as (
             insert into job (job_id, job_type, destination, payload) values (id, 'tailcar-event', queue, '{}')
                 on conflict do nothing
-            returning job_id, job_type, destination
+            returning tailcar_outbox_row(job, null, 1, null, awaits_max_age => false) as built
         )
-        insert into outbox (job_id, job_type, destination, max_attempts) select *, 1 from stand_in;
+        insert into outbox select (built).* from stand_in;
         select * into its from outbox where job_id = id collate "C" for update;
     end if;
     return its;

@@ -15,7 +15,7 @@ declare
     ended  record;
 begin
     if done < 0 or total < 0 or done is null and total is not null then
-        raise invalid_parameter_value using message = 'progress needs a number for done, and neither done nor total may be negative';
+        raise invalid_parameter_value using message = 'progress requires `done`; `done` and `total` must not be negative';
     end if;
     update outbox
        set step = step + 1,

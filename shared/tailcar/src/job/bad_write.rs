@@ -6,24 +6,12 @@
 use std::cell::Cell;
 
 use sqlx::error::DatabaseError;
-use sqlx::postgres::PgDatabaseError;
 
 use super::Error;
 
 const JOB_CONFLICT: &str = "JOB_CONFLICT";
 const BAD_PAYLOAD: &str = "BAD_PAYLOAD";
 const BAD_EVENT: &str = "BAD_EVENT";
-
-/// The prefixes of the names of the SQL functions that write jobs or their schedules.
-const JOB_WRITERS: [&str; 7] = [
-    "tailcar_insert_parts",
-    "tailcar_add_parts",
-    "tailcar_enqueue",
-    "tailcar_try_enqueue",
-    "tailcar_write_",
-    "tailcar_payload_",
-    "tailcar_set_schedule",
-];
 
 thread_local! {
     /// The `dead_reason` that a job should get for the last [`Error`] whose `source` was called on this thread, if that error is
@@ -38,7 +26,7 @@ pub(crate) fn dead_reason(error: &(dyn std::error::Error + 'static)) -> Option<&
     error.source();
     LAST_ASKED
         .take()
-        .or_else(|| of_refusal(error.downcast_ref::<Box<dyn DatabaseError>>()?.try_downcast_ref()?))
+        .or_else(|| of_refusal(&**error.downcast_ref::<Box<dyn DatabaseError>>()?))
 }
 
 /// Records that the `source` of `error` has been called, which is how [`dead_reason`] detects an [`Error`] inside a wrapper.
@@ -52,18 +40,9 @@ pub(super) fn record_asked(error: &Error) {
     });
 }
 
-/// Returns the `dead_reason` for a handler's job if `refusal` means that the handler has called one of Tailcar's SQL functions
-/// directly, with an invalid or conflicting job or event. The handler's own statements can fail with the same SQLSTATEs, so this
-/// also checks which function has raised the error.
-fn of_refusal(refusal: &PgDatabaseError) -> Option<&'static str> {
-    let of_job = match refusal.code() {
-        "23505" => JOB_CONFLICT, // unique violation
-        "22023" => BAD_PAYLOAD,  // invalid parameter
-        _ => return None,
-    };
-    let raised_in = refusal.r#where()?.lines().next()?;
-    if raised_in.contains("tailcar_publish(") {
-        return Some(BAD_EVENT);
-    }
-    JOB_WRITERS.iter().any(|name| raised_in.contains(name)).then_some(of_job)
+/// Returns the `dead_reason` for a handler's job if one of Tailcar's SQL functions has refused an invalid or conflicting job or
+/// event. The handler's own statements can fail with the same SQLSTATEs, so those functions name the reason as the constraint.
+fn of_refusal(refusal: &dyn DatabaseError) -> Option<&'static str> {
+    let named = refusal.constraint()?.strip_prefix("tailcar_")?;
+    [JOB_CONFLICT, BAD_PAYLOAD, BAD_EVENT].into_iter().find(|reason| reason.eq_ignore_ascii_case(named))
 }

@@ -71,14 +71,12 @@ with place as materialized (
        -- SQS keeps no order, so a message may still be waiting although the consumers have reached slightly later ones.
        and (sent_at < now() - make_interval(secs => $2)
             or ((select sent_at from reached) <= sent_at + (now() - sent_at) / 10) is not true)
-), requeued as (
+), requeued as materialized (
     -- A row that has changed since it was read has a new address, and is left alone.
-    update tailcar_outbox.outbox
-       set (send_at, sent_at, hidden_until, send_round, send_failures, send_error) = (now(), null, null, send_round + 1, 0, null),
-           last_requeued_at = now(),
-           requeue_count    = requeue_count + 1
-     where ctid = any(array(select ctid from tailcar_outbox.outbox where ctid = any(array(table lost)) for no key update skip locked))
-    returning job_id, requeue_count
+    select job_id, requeue_count + 1 as requeue_count
+      from tailcar_outbox.outbox
+     where ctid = any(array(table lost))
+       for no key update skip locked
 ), last as (
     select enqueued_at, job_id
       from (select enqueued_at, job_id from silent where (select count(*) from silent) = greatest($3, 100000)
@@ -94,6 +92,7 @@ with place as materialized (
 )
 select place.destination as "destination!", last.enqueued_at as "enqueued_at?", last.job_id as "job_id?",
        array(select job_id from silent order by enqueued_at, job_id offset $3) as "left_over!",
-       array(select job_id from repaired) as "requeued_ids!", array(select requeue_count from repaired) as "requeue_counts!"
+       array(select job_id from repaired) as "requeued_ids!", array(select requeue_count from repaired) as "requeue_counts!",
+       (select tailcar_outbox.tailcar_resend(array_agg(job_id), array_agg(now()), 'lost') from requeued) as "requeued!"
   from place
   left join last on true

@@ -14,16 +14,16 @@ async fn invalid_parts_are_refused_with_their_place(db: PgPool) {
     let second = |name, value: Value| json!([part("1"), with(part("2"), name, value)]);
 
     for (parts, message) in [
-        (json!({}), "parts is not a JSON array"),
-        (json!([1]), "parts[0] is not an object"),
+        (json!({}), "parts must be a JSON array"),
+        (json!([1]), "parts[0] must be an object"),
         (json!([{}]), "parts[0]: job_type is missing"),
         (second("paylod", json!({})), "parts[1]: unknown field \"paylod\""),
-        (second("payload", json!([])), "parts[1]: payload is not a JSON object"),
-        (second("size", json!(0)), "parts[1]: size is not a positive whole number"),
-        (second("max_attempts", json!(9_999_999_999_u64)), "parts[1]: max_attempts is not a whole number"),
+        (second("payload", json!([])), "parts[1]: payload must be a JSON object"),
+        (second("size", json!(0)), "parts[1]: size must be a whole number from 1"),
+        (second("max_attempts", json!(9_999_999_999_u64)), "parts[1]: max_attempts must be a whole number"),
         (second("parts", json!([{"job_type": "sync", "key": ""}])), "parts[1].parts[0]: key is empty"),
         (second("dead_parts", json!("count")), "only to a job with parts"),
-        (second("dead_parts", json!("skip")), "neither hold nor count"),
+        (second("dead_parts", json!("skip")), "must be 'hold' or 'count'"),
         (parts(&["1", "7"]), "key \"7\" already exists, but not under this parent"),
         (parts(&["1", "9"]), "key \"9\" already exists, but not under this parent"),
         (parts(&["0"]), "key \"0\" already exists, but not under this parent"),
@@ -83,4 +83,14 @@ async fn result_and_checkpoint_may_have_64_kib_as_compact_json_and_a_longer_one_
         outbox.text("select length(result ->> 1) from tailcar_job_status('sync', '1')").await,
         "45530"
     );
+}
+
+#[testkit::test(OwnSchema)]
+async fn repeated_parent_is_known_although_its_type_has_got_a_destination_since(db: PgPool) {
+    let enqueue = || sqlx::query_scalar::<_, String>("select outcome from tailcar_enqueue_parent('summary', key => 'a')");
+    assert_eq!(enqueue().fetch_one(&db).await.unwrap(), "CREATED");
+    let declared = Declaration::new(&JobType::new("summary").destination("reports"), Vec::new());
+    Declarations::of_job_types(vec![declared]).apply_once(&db).await.unwrap();
+
+    assert_eq!(enqueue().fetch_one(&db).await.unwrap(), "KNOWN");
 }

@@ -127,9 +127,9 @@ async fn conflict_is_an_error_unless_it_is_asked_for_and_then_stays_alone(db: Pg
 
 #[testkit::test(OwnSchema)]
 async fn job_that_is_not_one_is_refused_by_its_place_and_field(db: PgPool) {
-    const NO_WINDOW: &str = r#"jobs[0]: window is not {"dataset": text, "start": text like 2026-03-02T15:10:00Z, "generation": whole number}"#;
+    const NO_WINDOW: &str = r#"jobs[0]: window must be {"dataset": text, "start": text like 2026-03-02T15:10:00Z, "generation": whole number}"#;
     const NO_ARTIFACT: &str =
-        r#"jobs[0]: artifact is not {"key": text, "offset": whole number, "length": whole number}"#;
+        r#"jobs[0]: artifact must be {"key": text, "offset": whole number, "length": whole number}"#;
     let good = mail(r#"{"n":1}"#, "{}");
     let with = |field: &str| good.replacen('{', &format!("{{{field},"), 1);
     let window = |start: &str| {
@@ -138,17 +138,17 @@ async fn job_that_is_not_one_is_refused_by_its_place_and_field(db: PgPool) {
     };
     let long = format!(r#"{{"n":"{}"}}"#, "x".repeat(1_100_000));
     let refusals = [
-        ("{}".to_owned(), "jobs is not a JSON array of jobs"),
-        ("[1]".to_owned(), "jobs[0]: is not an object"),
+        ("{}".to_owned(), "jobs must be a JSON array of jobs"),
+        ("[1]".to_owned(), "jobs[0] must be an object"),
         (format!("[{good},{}]", with(r#""jobtype":"x""#)), r#"jobs[1]: unknown field "jobtype""#),
         (
             format!("[{}]", good.replace(r#""job_type":"mail","#, "")),
-            "jobs[0]: job_type is missing, empty or not text",
+            "jobs[0]: job_type is missing or empty",
         ),
-        (format!("[{}]", good.replace(r#"{"n":1}"#, "[1]")), "jobs[0]: identity is missing or not an object"),
+        (format!("[{}]", good.replace(r#"{"n":1}"#, "[1]")), "jobs[0]: identity must be a JSON object"),
         (
             format!("[{}]", good.replace("\"payload\":{}", "\"payload\":\"x\"")),
-            "jobs[0]: payload is missing or not an object",
+            "jobs[0]: payload must be a JSON object",
         ),
         (
             format!("[{}]", mail("{}", &long)),
@@ -156,13 +156,13 @@ async fn job_that_is_not_one_is_refused_by_its_place_and_field(db: PgPool) {
         ),
         (
             format!("[{}]", with(r#""max_attempts":0"#)),
-            "jobs[0]: max_attempts is not a whole number between 1 and 999999999",
+            "jobs[0]: max_attempts must be a whole number from 1 to 999999999",
         ),
         (
             format!("[{}]", with(r#""max_age_seconds":1.5"#)),
-            "jobs[0]: max_age_seconds is not a whole number between 1 and 999999999",
+            "jobs[0]: max_age_seconds must be a whole number from 1 to 999999999",
         ),
-        (format!("[{}]", with(r#""ordering_key":7"#)), "jobs[0]: ordering_key is not text"),
+        (format!("[{}]", with(r#""ordering_key":7"#)), "jobs[0]: ordering_key must be a JSON string"),
         (format!("[{}]", with(r#""artifact":{"key":"k"}"#)), NO_ARTIFACT),
         (window("2018-04-04 13:30"), NO_WINDOW),
         (window("294000-01-01T00:00:00Z"), NO_WINDOW),

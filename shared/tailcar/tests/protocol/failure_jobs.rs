@@ -19,7 +19,7 @@ use testkit::number::whole;
 
 const WORK: JobType = JobType::new(DESTINATION);
 const FAILED: JobType =
-    JobType::new("failed").destination("aftermath").max_attempts(17).max_age(Duration::from_secs(1));
+    JobType::new("failed").destination("aftermath").max_attempts(17).max_age(Duration::from_hours(72));
 
 async fn declare(db: &PgPool) {
     let work = Declaration::new(&WORK, Vec::new()).on_failure(Some(FAILED.name.to_owned()));
@@ -92,7 +92,7 @@ async fn each_cause_of_death_enqueues_one_failure_job_that_can_read_it(db: PgPoo
         let dead = row(&db, &id).await;
         assert_eq!((&dead["payload"], &dead["dead_reason"]), (&job.payload, &json!(reason)));
         let row = row(&db, &failure_job).await;
-        assert_eq!((&row["max_attempts"], &row["max_age"]), (&json!(17), &Value::Null));
+        assert_eq!((&row["max_attempts"], &row["max_age"]), (&json!(17), &json!("72:00:00")));
     }
 }
 

@@ -125,7 +125,8 @@ async fn job_that_no_consumer_could_run_is_refused_when_it_is_written(db: PgPool
         job[field] = value;
         for &writer in writers {
             let error = sqlx::query(writer).bind(&job).execute(&db).await.expect_err(field);
-            assert!(error.as_database_error().unwrap().is_check_violation(), "{job}: {error}");
+            let constraint = error.as_database_error().unwrap().constraint();
+            assert_eq!(constraint, Some("tailcar_bad_payload"), "{job}: {error}");
         }
     }
     sqlx::query(one).bind(&good).execute(&db).await.unwrap();

@@ -85,9 +85,9 @@ async fn sql_stores_its_arguments_or_names_the_wrong_one(db: PgPool) {
         ("'a', null", "payload is missing or not an object"),
         (r#"'a', '"{}"'"#, "payload is missing or not an object"),
         ("'a', jsonb_build_object('text', repeat('x', 1048576))", "it has 1048587 bytes"),
-        ("'a', destination => ''", "destination is missing"),
-        ("'a', max_attempts => 0", "max_attempts is not"),
-        ("'a', max_age => '-1 day'", "max_age in seconds is not"),
+        ("'a', destination => ''", "destination is empty"),
+        ("'a', max_attempts => 0", "max_attempts must be at least 1"),
+        ("'a', max_age => '-1 day'", "max_age must be greater than zero"),
     ] {
         let error = by_sql(&db, arguments).await.unwrap_err();
         assert!(error.contains(words), "{arguments}: {error}");

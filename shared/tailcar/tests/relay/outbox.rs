@@ -110,7 +110,7 @@ async fn event_is_published_once_and_leaves_the_lane(db: PgPool) {
 async fn stale_relay_can_neither_swallow_nor_kill_nor_delay_what_was_renewed(db: PgPool) {
     let stale = one_due(&db).await;
     outbox::mark_published(&db, std::slice::from_ref(&stale)).await.unwrap();
-    execute(&db, "select tailcar_resend(job_id, now()) from job").await;
+    execute(&db, "select tailcar_resend(array[job_id], array[now()]) from job").await;
 
     assert_eq!(outbox::mark_published(&db, std::slice::from_ref(&stale)).await.unwrap(), 0);
     assert_eq!(outbox::postpone(&db, &postponed(&stale, Duration::from_mins(1))).await.unwrap(), 0);

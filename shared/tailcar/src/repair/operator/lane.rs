@@ -93,22 +93,22 @@ pub async fn resume(db: impl PgExecutor<'_>, order: &LaneOrder) -> Result<Report
              where destination = (select destination from resumed) and enqueued_at <= now()
              order by enqueued_at
              limit $4
-        ), sent_again as (
-            update tailcar_outbox.outbox
-               set send_at = greatest(next_attempt_at, now()),
-                   (sent_at, hidden_until, send_round, send_failures) = (null, null, send_round + 1, 0)
-             where ctid = any(array(select ctid
-                                      from tailcar_outbox.outbox
-                                     where job_id = any(array(table oldest)) and (lease_until > now()) is not true
-                                       and (sent_at is not null or greatest(send_at, hidden_until) > greatest(next_attempt_at, now()))
-                                       for no key update skip locked))
+        ), delayed as materialized (
+            select job_id, greatest(next_attempt_at, now()) as due_at
+              from tailcar_outbox.outbox
+             where job_id = any(array(table oldest)) and (lease_until > now()) is not true
+               and (sent_at is not null or greatest(send_at, hidden_until) > greatest(next_attempt_at, now()))
+               for no key update skip locked
+        ), resent as materialized (
+            select tailcar_outbox.tailcar_resend(array_agg(job_id), array_agg(due_at)) from delayed
         )
         insert into tailcar_outbox.operator_action (action, who, why, dry_run, selection, result)
-        values ('RESUME', $2, $3, false, jsonb_build_object('destination', $1),
-                jsonb_build_object(case when exists (select from resumed) then 'resumed'
-                                        when exists (select from tailcar_outbox.lane where destination = $1) then 'not_paused'
-                                        else 'missing'
-                                   end, array[$1]))
+        select 'RESUME', $2, $3, false, jsonb_build_object('destination', $1),
+               jsonb_build_object(case when exists (select from resumed) then 'resumed'
+                                       when exists (select from tailcar_outbox.lane where destination = $1) then 'not_paused'
+                                       else 'missing'
+                                  end, array[$1])
+          from resent
         returning action_id, result as "result: Json<Outcomes>"
         "#,
         order.destination,

@@ -56,15 +56,14 @@ async fn wake(
                    finished_at is null and status <> 'WAITING' and (lease_until is null or lease_until <= now()) as waits
               from tailcar_outbox.tailcar_job_detail
              where job_id = any($1)
-        ), due as (
-            update tailcar_outbox.outbox
-               set next_attempt_at  = least(next_attempt_at, now()),
-                   enqueued_at      = least(enqueued_at, now()),
-                   last_requeued_at = now(),
-                   send_at          = case when not is_parked and job_type <> 'tailcar-event' then now() end,
-                   (sent_at, hidden_until, send_round, send_failures) = (null, null, send_round + 1, 0)
+        ), due as materialized (
+            select job_id
+              from tailcar_outbox.outbox
              where job_id = any($1) and (lease_until > now()) is not true and not $2
-            returning job_id
+             order by job_id
+               for no key update
+        ), resent as materialized (
+            select tailcar_outbox.tailcar_resend(array_agg(job_id), array_agg(now()), 'run_now') from due
         ), of_events as (
             update tailcar_outbox.integration_event
                set (send_round, attempt_count, next_attempt_at) = (send_round + 1, 0, clock_timestamp())
@@ -75,6 +74,7 @@ async fn wake(
                (waits and ($2 or is_woken)) is true as "waits!"
           from unnest($1) as asked (job_id)
           left join picked using (job_id)
+         cross join resent
          cross join lateral (select asked.job_id in (table due)) as changed (is_woken)
          order by asked.job_id
         "#,
