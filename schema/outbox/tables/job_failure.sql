@@ -12,7 +12,7 @@ CREATE TABLE job_failure (
     -- max_age.
     has_ended boolean NOT NULL DEFAULT true,
     -- The worker or the Lambda request that ran the attempt, as it has named itself in the setting tailcar.ran_on. Null
-    -- if the attempt never ended, and for consumers before 0.1.5.
+    -- if the attempt never ended.
     ran_on text,
     CONSTRAINT job_failure_pkey PRIMARY KEY (job_id, redrive_generation, attempt)
 );

@@ -20,8 +20,7 @@ CREATE TABLE tailcar_host (
     applied_to text,
     -- The job types whose periodic jobs this host is to enqueue, as decided at the time applied_at.
     scheduled text[],
-    -- How the audit log names this host: a machine and a process, or a Lambda function. A host of 0.1.5 is named by its
-    -- database user.
+    -- How the audit log names this host: a machine and a process, or a Lambda function.
     name text,
     -- The retention that this worker states, or zero if it states none. It is null for any other host.
     retention interval,

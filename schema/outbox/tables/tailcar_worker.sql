@@ -1,7 +1,7 @@
 -- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
 -- Each row is the latest heartbeat of one worker, and serves only to show people what the workers are doing. Claiming
--- and recovering jobs never depend on it. Workers before 0.1.3 write no row.
+-- and recovering jobs never depend on it.
 CREATE TABLE tailcar_worker (
     worker_id uuid NOT NULL,
     host text NOT NULL,
@@ -25,8 +25,7 @@ CREATE TABLE tailcar_worker (
     started_at timestamp with time zone NOT NULL,
     seen_at timestamp with time zone NOT NULL,
     has_stopped boolean NOT NULL,
-    -- The state that the worker last reported: starting, running, stopping or in_trouble. Workers before 0.1.4 leave it
-    -- null.
+    -- The state that the worker last reported: starting, running, stopping or in_trouble.
     state text,
     -- What the worker's health check says.
     health text,

@@ -4,9 +4,41 @@ use std::time::Duration;
 
 use sqlx::PgExecutor;
 use tailcar::attempt::claim::Claim;
-pub use tailcar::attempt::give_back::{ClaimEnd, fail};
 use tailcar::attempt::report::{Kind, Report};
 use tailcar::{DeadReason, Error};
+
+/// What has become of a job whose claim was ended without completing it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClaimEnd {
+    /// The job keeps its message, and is due after `wait`.
+    Waiting { wait: Duration },
+    /// The job gets a new message when it is due.
+    InOutbox,
+    Dead,
+    /// The claim no longer held the job.
+    Lost,
+}
+
+/// Ends the claim of a job whose handler has started, and has ended as `report` says.
+pub async fn fail(db: impl PgExecutor<'_>, claim: &Claim, report: Report) -> Result<ClaimEnd, Error> {
+    let end = "select outcome, greatest(ceil(extract(epoch from due - clock_timestamp()) * 1000), 0)::bigint
+                 from tailcar_outbox.tailcar_end_attempt($1, $2, $3, $4, make_interval(secs => case when $5::float8 > 3e10 then 3e10 else $5::float8 end), $6)";
+    let (outcome, wait_ms): (String, i64) = sqlx::query_as(end)
+        .bind(claim.job_id().as_str())
+        .bind(claim.claimed_by())
+        .bind(report.kind.as_str())
+        .bind(report.error)
+        .bind(report.wait.map(|wait| wait.as_secs_f64()))
+        .bind(report.reason)
+        .fetch_one(db)
+        .await?;
+    Ok(match outcome.as_str() {
+        "waiting" => ClaimEnd::Waiting { wait: Duration::from_millis(wait_ms.unsigned_abs()) },
+        "in_outbox" => ClaimEnd::InOutbox,
+        "dead" => ClaimEnd::Dead,
+        _ => ClaimEnd::Lost,
+    })
+}
 
 /// Ends the claim of a job that ran out of time, or met a lock or a lost connection. The job runs again after `delay`.
 ///

@@ -34,10 +34,10 @@ declare
     -- An unrunnable job waits a second longer each time, so that a canary among many workers gets its jobs soon. This many waits add
     -- up to an hour. They are counted and not timed, so that a backlog, a pause or an outage uses up none.
     unrunnable_max constant integer := 85;
-    held    outbox;
-    known   tailcar_job_type;
-    ending  text;
-    backoff interval;
+    held       outbox;
+    known      tailcar_job_type;
+    treated_as text;
+    backoff    interval;
 begin
     select * into held from outbox where job_id = id collate "C" and claimed_by = holder for no key update;
     if not found then
@@ -57,17 +57,17 @@ begin
         held.unrunnable_count := held.unrunnable_count + 1;
     end if;
 
-    ending := case when kind = 'permanent' then 'bury'
-                   when kind = 'unrunnable' then case when held.unrunnable_count > unrunnable_max then 'bury' else kind end
-                   when kind = 'not_started' then 'skip'
-                   when kind in ('later', 'busy', 'group_busy') then 'defer'
-                   -- The handler may have called another service, whatever has stopped it, and that call must not be repeated.
-                   when has_started and 1 in (held.max_attempts, coalesce(declared_attempts, known.max_attempts))
-                       then case held.max_attempts when 1 then 'retry' else 'bury' end
-                   when kind = 'blocked' then 'block'
-                   else 'retry'
-              end;
-    if ending = 'bury' and kind not in ('permanent', 'unrunnable') then
+    treated_as := case
+        when kind = 'unrunnable' and held.unrunnable_count > unrunnable_max then 'permanent'
+        when kind in ('permanent', 'unrunnable', 'not_started') then kind
+        when kind in ('later', 'busy', 'group_busy') then 'later'
+        -- The handler may have called another service, whatever has stopped it, and that call must not be repeated.
+        when has_started and 1 in (held.max_attempts, coalesce(declared_attempts, known.max_attempts))
+            then case held.max_attempts when 1 then 'transient' else 'permanent' end
+        when kind = 'blocked' then kind
+        else 'transient'
+    end;
+    if treated_as = 'permanent' and kind not in ('permanent', 'unrunnable') then
         reason := 'ATTEMPTS_EXHAUSTED';
     elsif (reason collate "C" ~ '^[A-Z][A-Z0-9_]*$') is not true then
         reason := 'UNNAMED';
@@ -94,10 +94,10 @@ begin
     elsif kind = 'not_started' then
         wait := base;
     else
-        backoff := jitter * case ending
-            when 'defer' then tailcar_backoff(base, cap, held.deferred_count)
+        backoff := jitter * case treated_as
+            when 'later' then tailcar_backoff(base, cap, held.deferred_count)
             -- A lock or a lost connection usually passes quickly.
-            when 'block' then tailcar_backoff(base, '1 minute', held.blocked_count)
+            when 'blocked' then tailcar_backoff(base, '1 minute', held.blocked_count)
             -- With waits of up to an hour, tailcar_default_attempts last for a day.
             else tailcar_backoff(coalesce(declared_base, known.backoff_base, base), coalesce(declared_cap, known.backoff_cap, '1 hour'),
                                  held.attempt_count - 1)
@@ -113,7 +113,7 @@ begin
     if kind = 'group_busy' then
         select * into outcome, due from tailcar_pause_group(held, wait, error);
     else
-        select * into outcome, due from tailcar_give_back(held, ending, wait, error, reason);
+        select * into outcome, due from tailcar_give_back(held, treated_as, wait, error, reason);
     end if;
 end
 $function$;

@@ -1,14 +1,14 @@
 -- Ends the claim of a job that has not succeeded, as tailcar_end_attempt has decided, which has also locked the row `held`. The job
--- is due again after `delay`, unless it dies. `ending` is one of these:
+-- is due again after `delay`, unless it dies. `kind` is one of these, which are those of tailcar_fail:
 --
---   retry       The attempt failed. It counts, and the job dies if it was the last.
---   block       The job was interrupted, for example by a lock or a shutdown. It normally gets its attempt back.
---   defer       The job was snoozed, and gets its attempt back.
---   skip        The job was claimed but never started, and gets its attempt back.
---   unrunnable  The caller has no handler for the job, or cannot read its payload. Another release may, so it gets its attempt back.
---   bury        The job has failed permanently. It becomes DEAD, with `reason` as its dead_reason.
+--   transient    The attempt failed. It counts, and the job dies if it was the last.
+--   blocked      The job was interrupted, for example by a lock or a shutdown. It normally gets its attempt back.
+--   later        The job was snoozed, and gets its attempt back.
+--   not_started  The job was claimed but never started, and gets its attempt back.
+--   unrunnable   The caller has no handler for the job, or cannot read its payload. Another release may, so it gets its attempt back.
+--   permanent    The job becomes DEAD, with `reason` as its dead_reason.
 --
--- Otherwise `reason` may name the cause to record in last_ending. With skip, the reason PUT_BACK says that the caller keeps the
+-- Otherwise `reason` may name the cause to record in last_ending. With not_started, PUT_BACK says that the caller keeps the
 -- message and will try to claim the job again, so it needs no new message. The outcome is one of these:
 --
 --   dead       The job has died.
@@ -16,7 +16,7 @@
 --   waiting    The caller must keep the message, which has to be delivered again at the time `due`.
 CREATE OR REPLACE FUNCTION tailcar_give_back(
     held outbox,
-    ending text,
+    kind text,
     delay interval,
     error text,
     reason text,
@@ -28,24 +28,24 @@ CREATE OR REPLACE FUNCTION tailcar_give_back(
 AS $function$
 declare
     -- Every 20th blocked claim in a row uses up an attempt, so that a job which is always blocked eventually dies.
-    counts  constant boolean := ending = 'retry' or ending = 'block' and held.blocked_count + 1 >= 20;
+    counts  constant boolean := kind = 'transient' or kind = 'blocked' and held.blocked_count + 1 >= 20;
     parks   constant boolean := held.turn_group is not null;
     resends boolean;
 begin
-    held.blocked_count := case when counts then 0 else held.blocked_count + (ending = 'block')::integer end;
+    held.blocked_count := case when counts then 0 else held.blocked_count + (kind = 'blocked')::integer end;
     held.last_ending := case
-        when ending = 'bury' then 'failed'
-        when ending = 'unrunnable' then case reason when 'UNKNOWN_JOB_TYPE' then 'no_handler' else 'bad_payload' end
-        -- The value 'process' marks a job that needs a process of its own. A skipped job keeps that mark, since it has not run, and
-        -- so has not shown that it is harmless.
-        when reason = 'PROCESS' or ending = 'skip' and held.last_ending = 'process' then 'process'
+        when kind = 'permanent' then 'failed'
+        when kind = 'unrunnable' then case reason when 'UNKNOWN_JOB_TYPE' then 'no_handler' else 'bad_payload' end
+        -- The value 'process' marks a job that needs a process of its own. A job that was not started keeps that mark, since it
+        -- has not shown that it is harmless.
+        when reason = 'PROCESS' or kind = 'not_started' and held.last_ending = 'process' then 'process'
         when counts then 'failed'
-        when ending = 'defer' then case reason when 'UNKNOWN_JOB_TYPE' then 'no_handler' else 'snoozed' end
+        when kind = 'later' then 'snoozed'
         when reason in ('LOCK', 'CONNECTION', 'SHUTDOWN', 'DEADLINE') then lower(reason collate "C")
         else 'other'
     end;
-    if ending = 'bury' or counts and held.attempt_count >= held.max_attempts then
-        perform tailcar_record_death(held, case ending when 'bury' then reason else 'ATTEMPTS_EXHAUSTED' end, error);
+    if kind = 'permanent' or counts and held.attempt_count >= held.max_attempts then
+        perform tailcar_record_death(held, case kind when 'permanent' then reason else 'ATTEMPTS_EXHAUSTED' end, error);
         outcome := 'dead';
         return;
     elsif counts then
@@ -54,15 +54,16 @@ begin
 
     due := clock_timestamp() + delay;
     -- An unrunnable job returns so often that SQS would move its message to the dead-letter queue.
-    resends := parks or ending = 'unrunnable' or (ending, reason) is distinct from ('skip', 'PUT_BACK') and tailcar_waits_in_outbox(held, due);
+    resends := parks or kind = 'unrunnable'
+               or (kind, reason) is distinct from ('not_started', 'PUT_BACK') and tailcar_waits_in_outbox(held, due);
     update outbox
        set status           = 'RETRY',
            claimed_by       = null,
            lease_until      = null,
            attempt_count    = attempt_count - (not counts)::integer,
            blocked_count    = held.blocked_count,
-           deferred_count   = deferred_count + (ending = 'defer')::integer,
-           unrunnable_count = case when ending = 'unrunnable' then held.unrunnable_count end,
+           deferred_count   = deferred_count + (kind = 'later')::integer,
+           unrunnable_count = case when kind = 'unrunnable' then held.unrunnable_count end,
            unrunnable_since = held.unrunnable_since,
            last_ending      = held.last_ending,
            last_error       = error,

@@ -11,7 +11,7 @@ begin
     if found then
         set constraints job_lines_up immediate;
     end if;
-    select * into outcome, due from tailcar_give_back(held, 'defer', delay, error, null);
+    select * into outcome, due from tailcar_give_back(held, 'later', delay, error, null);
     if turn.job_id is not null then
         -- The group is locked only after the job's row. Waiting for that row can take long, and must not hold up the group's
         -- other jobs.

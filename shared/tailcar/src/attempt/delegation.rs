@@ -117,7 +117,7 @@ pub(super) async fn confirm_completion(
         (true, Some(unfinished)) => {
             let error = match unfinished {
                 Unfinished::Failed(_, failure) => Some(Chain(&failure).to_string()),
-                Unfinished::Unconnected { why, .. } => Some(why),
+                Unfinished::Unconnected { why, .. } | Unfinished::TimedOut(_, why) => Some(why),
                 Unfinished::Remote(remote) => Some(remote.report.error),
                 _ => None,
             };

@@ -15,7 +15,6 @@ use tokio::time::timeout;
 use super::claim::Claim;
 use super::deadline::Deadline;
 use super::end::{Arguments, Outcome};
-use super::report::Report;
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool;
@@ -29,41 +28,6 @@ const RESERVE: Duration = Duration::from_millis(400);
 tokio::task_local! {
     /// Names the Lambda request that this task serves. It is stored with each attempt that fails.
     pub(crate) static RAN_ON: String;
-}
-
-/// What has become of a job whose claim was ended without completing it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[must_use = "it says what to do with the message"]
-pub enum ClaimEnd {
-    /// The job has the status RETRY, and is due after `wait` by the database's clock. Keep its message hidden until then.
-    Waiting {
-        /// The time until the job is due, rounded up to whole milliseconds.
-        wait: Duration,
-    },
-    /// The job has the status RETRY, and the outbox sends a new message when it is due. Delete the current message.
-    InOutbox,
-    /// The job is DEAD, because this was its last allowed attempt or it has failed permanently.
-    Dead,
-    /// The claim no longer holds the job; nothing was changed.
-    Lost,
-}
-
-impl ClaimEnd {
-    /// Converts an outcome to the result type of [`fail`]. That never completes a job, and returns an error
-    /// if the database does not respond, so `Done` and `Unknown` do not occur.
-    fn of(outcome: Outcome) -> Self {
-        match outcome {
-            Outcome::GivenBack { is_in_outbox: true, .. } => Self::InOutbox,
-            Outcome::GivenBack { due_in, .. } => Self::Waiting { wait: due_in },
-            Outcome::Dead => Self::Dead,
-            Outcome::Done | Outcome::Lost | Outcome::Unknown => Self::Lost,
-        }
-    }
-}
-
-/// Ends the claim of a job whose handler has started, and has ended as `report` says.
-pub async fn fail(db: impl PgExecutor<'_>, claim: &Claim, report: Report) -> Result<ClaimEnd, Error> {
-    record(db, claim, &Arguments::new(report, true, None)).await.map(ClaimEnd::of)
 }
 
 /// Ends the claim. While the database is unavailable it repeats the statement, until just before the Lambda invocation ends.

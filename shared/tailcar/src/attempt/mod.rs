@@ -14,7 +14,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `claim`, `answer` | claim the jobs of messages, and decide what happens to a message whose job was not claimed |
-//! | `transaction` | runs `apply` and the completion in one transaction |
+//! | `apply`, `transaction` | run `apply` and the completion in one transaction, for one job or for several |
 //! | `session`, `own_commit` | lend a connection to `apply`, and notice if `apply` has ended the transaction itself |
 //! | `finish` | the statements that complete jobs |
 //! | `delegation` | handlers that complete their job in a transaction of their own |
@@ -26,6 +26,7 @@
 //! | `run_time` | measures how long the handler has run |
 
 pub mod answer;
+pub(crate) mod apply;
 pub mod claim;
 mod commit;
 pub(crate) mod deadline;
@@ -33,7 +34,7 @@ pub(crate) mod delegation;
 pub(crate) mod end;
 mod ending;
 pub mod finish;
-pub mod give_back;
+pub(crate) mod give_back;
 pub(crate) mod host;
 pub mod output;
 mod own_commit;
@@ -58,7 +59,7 @@ use self::end::Outcome;
 use self::ending::Ending;
 use self::host::Host;
 pub(crate) use self::unfinished::Unfinished;
-use self::unfinished::Unrunnable;
+use self::unfinished::{Unprepared, Unrunnable};
 use crate::handler::dispatch::{Dispatch, Effects};
 use crate::handler::hook::Around;
 use crate::job::WindowRef;
@@ -184,7 +185,7 @@ impl Attempt {
         self.around = Around::begin(handlers.hook(), &claimed);
         let handler = match Arc::clone(handlers).handler_of(&claimed) {
             Ok(handler) => handler,
-            Err(failure) => return Err((self, Unfinished::Failed("prepare", failure))),
+            Err(why) => return Err((self, Unfinished::Unrunnable(why))),
         };
         let job_type = *self.job_type.insert(handler.job_type());
         // The job may have been written while its type had more attempts.
@@ -224,11 +225,13 @@ impl Attempt {
             .map(|prepared| if steps_in_apply { prepared } else { self.unless_told_to_stop(prepared) })
         {
             Ok(Ok(effects)) => return Ok(Ready { attempt: self, window, effects, prepared_in }),
-            Ok(Err(mut failure)) if !self.is_reaction_to_stop(&failure, prepared_in >= limit) => {
-                if !host.expects_other_releases() {
-                    failure = Unrunnable::without_other_releases(failure);
-                }
-                Unfinished::of_prepare(failure)
+            Ok(Err(Unprepared::Unrunnable(bad @ Unrunnable::BadPayload(_)))) if !host.expects_other_releases() => {
+                Unfinished::Failed("prepare", Failure::permanent(bad.dead_reason(), bad))
+            }
+            Ok(Err(Unprepared::Unrunnable(why))) => Unfinished::Unrunnable(why),
+            Ok(Err(Unprepared::Remote(remote))) => Unfinished::Remote(remote),
+            Ok(Err(Unprepared::Failed(failure))) if !self.is_reaction_to_stop(&failure, prepared_in >= limit) => {
+                Unfinished::Failed("prepare", failure).of_other_connection()
             }
             _ if prepared_in >= self.timeout => self.timed_out("prepare"),
             _ => Unfinished::cut_off("prepare", prepared_in),
@@ -240,21 +243,21 @@ impl Attempt {
     /// the limit has passed (`is_late`), the handler has subscribed to the signal, and the failure is transient. The caller then
     /// reports a timeout, as it does for a handler that had to be dropped.
     fn is_reaction_to_stop(&self, failure: &Failure, is_late: bool) -> bool {
-        is_late && self.claim.stop().is_watched() && matches!(failure, Failure::Transient(_))
+        is_late && self.claim.stop().is_watched() && failure.is_retried()
     }
 
     /// A handler that has read its stop signal as set has probably left a loop early, so its success counts as a failure.
     /// A step does not claim that the work is complete, so it still commits.
-    fn unless_told_to_stop<T>(&self, result: Result<T, Failure>) -> Result<T, Failure> {
+    fn unless_told_to_stop<T, E: From<Failure>>(&self, result: Result<T, E>) -> Result<T, E> {
         result.and_then(|value| {
             let is_incomplete = self.claim.stop().was_seen() && !self.claim.output().is_step();
-            if is_incomplete { Err(Failure::transient(GAVE_UP)) } else { Ok(value) }
+            if is_incomplete { Err(Failure::transient(GAVE_UP).into()) } else { Ok(value) }
         })
     }
 
     pub(crate) fn timed_out(&self, stage: &'static str) -> Unfinished {
         if !self.is_default_timeout {
-            return Unfinished::Failed(stage, Failure::transient(unfinished::TimedOut(self.timeout)));
+            return Unfinished::TimedOut(stage, format!("it was stopped at its type's timeout of {:?}", self.timeout));
         }
         // The job may simply be long. Retrying it would then repeat its effects for a day, and it would never finish.
         let why = format!(
@@ -302,7 +305,7 @@ impl Ready<'_> {
 }
 
 /// Turns a handler's panic into a failure of its job, so that the process and the other jobs go on.
-async fn caught<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+async fn caught<T, E: From<Failure>>(work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
     let panicked = |panic| Failure::transient(format!("the handler panicked: {}", panic_message(&panic)));
     AssertUnwindSafe(work).catch_unwind().await.map_err(panicked)?
 }

@@ -6,10 +6,9 @@ use std::time::Duration;
 use serde::Deserialize;
 use tokio::sync::oneshot;
 
-use super::unfinished::Unrunnable;
 use crate::Failure;
 use crate::job::DeadReason;
-use crate::job::error::{Obstacle, RetryAfter};
+use crate::job::error::Obstacle;
 use crate::process::telemetry::Chain;
 
 /// How an attempt has ended without success. The fields are arguments of the SQL function `tailcar_fail`.
@@ -65,8 +64,7 @@ pub enum Cause {
 }
 
 /// The failure of a handler that has run in one of a worker's child processes.
-#[derive(Debug, thiserror::Error)]
-#[error("{}", report.error)]
+#[derive(Debug)]
 pub struct Remote {
     /// What has happened.
     pub report: Report,
@@ -83,7 +81,8 @@ impl From<Report> for Remote {
 }
 
 impl Kind {
-    pub(crate) fn as_str(self) -> &'static str {
+    /// The word that the SQL functions take.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Transient => "transient",
             Self::OutOfTime => "out_of_time",
@@ -140,18 +139,14 @@ impl From<&Failure> for Report {
             Failure::Transient(source) => match Obstacle::of(&**source) {
                 Some(Obstacle::Contention) => report(Kind::Blocked).cause(Cause::Lock),
                 Some(_) => report(Kind::Blocked).cause(Cause::Connection),
-                None => {
-                    report(Kind::Transient).wait(source.downcast_ref().map(|asked: &RetryAfter| asked.wait))
-                }
+                None => report(Kind::Transient),
             },
+            Failure::RetryAfter { after, .. } => report(Kind::Transient).wait(*after),
             Failure::Permanent { reason, .. } => report(Kind::Permanent).reason(reason.as_str()),
             Failure::Stale => {
                 Self::new(Kind::Permanent, "its subject has changed").reason(DeadReason::Stale.as_str())
             }
-            Failure::Later { after, source } => match source.downcast_ref::<Unrunnable>() {
-                Some(unrunnable) => report(Kind::Unrunnable).reason(unrunnable.dead_reason()),
-                None => report(Kind::Later).wait(*after),
-            },
+            Failure::Later { after, .. } => report(Kind::Later).wait(*after),
             Failure::Busy { after, .. } => report(Kind::Busy).wait(*after),
             Failure::GroupBusy { after, .. } => report(Kind::GroupBusy).wait(*after),
         }

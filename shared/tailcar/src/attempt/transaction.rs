@@ -306,7 +306,7 @@ impl<'a, 'd> Transaction<'a, 'd> {
         }
     }
 
-    fn is_shared(&self) -> bool {
+    pub(crate) fn is_shared(&self) -> bool {
         self.jobs.len() > 1
     }
 

@@ -17,6 +17,10 @@ pub(crate) enum Unfinished {
     Blocked(String),
     /// The handler has run in a child process, and has not succeeded there.
     Remote(Box<Remote>),
+    /// This release cannot run the job, and its handler has not started.
+    Unrunnable(Unrunnable),
+    /// The handler was stopped at its type's timeout. The first text names the stage.
+    TimedOut(&'static str, String),
     /// The handler was stopped because its Lambda invocation was about to time out. The other jobs of the batch may have used up
     /// the time. The first text names the stage.
     CutOff(&'static str, String),
@@ -54,12 +58,22 @@ pub(super) fn transaction_ended() -> Failure {
     Failure::permanent("TRANSACTION_ENDED", why)
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("it was stopped at its type's timeout of {0:?}")]
-pub(super) struct TimedOut(pub Duration);
+/// Why a handler's `prepare` has not succeeded.
+pub enum Unprepared {
+    Failed(Failure),
+    Unrunnable(Unrunnable),
+    /// The handler has run in a child process, and has not succeeded there.
+    Remote(Box<Remote>),
+}
+
+impl From<Failure> for Unprepared {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
 
 /// Why this process cannot run a job that another release might. The job's handler has not started, so the job waits, by the rule
-/// of the SQL function `tailcar_wait_for_release`.
+/// of the SQL function `tailcar_end_attempt`.
 #[derive(Debug, thiserror::Error)]
 pub enum Unrunnable {
     /// The process has no handler that may run the job.
@@ -78,22 +92,6 @@ impl Unrunnable {
             Self::BadPayload(_) => "BAD_PAYLOAD",
         }
     }
-
-    /// Turns the wait for a release that can read the payload into the job's death, and leaves any other failure as it is.
-    pub(super) fn without_other_releases(failure: Failure) -> Failure {
-        if let Failure::Later { source, .. } = &failure
-            && let Some(bad @ Self::BadPayload(_)) = source.downcast_ref()
-        {
-            return Failure::permanent(bad.dead_reason(), bad.to_string());
-        }
-        failure
-    }
-}
-
-impl From<Unrunnable> for Failure {
-    fn from(why: Unrunnable) -> Self {
-        Self::later(None, why)
-    }
 }
 
 impl Unfinished {
@@ -111,10 +109,7 @@ impl Unfinished {
 
     /// Whether the handler was stopped at the end of its invocation, or at its type's timeout.
     pub(crate) fn is_timeout(&self) -> bool {
-        match self {
-            Self::Failed(_, Failure::Transient(source)) => source.is::<TimedOut>(),
-            other => matches!(other, Self::CutOff(..)),
-        }
+        matches!(self, Self::CutOff(..) | Self::TimedOut(..))
     }
 
     /// Turns a handler's connection error into [`Self::Unconnected`], which says that a connection other than that of the job's
@@ -128,21 +123,11 @@ impl Unfinished {
         }
     }
 
-    /// Returns the failure of a handler's `prepare`. For a handler in a child process, that wraps the child's report.
-    pub(super) fn of_prepare(failure: Failure) -> Self {
-        match failure {
-            Failure::Transient(source) => source.downcast().map_or_else(
-                |source| Self::Failed("prepare", Failure::Transient(source)).of_other_connection(),
-                Self::Remote,
-            ),
-            failure => Self::Failed("prepare", failure),
-        }
-    }
-
     /// The stage under which logs and metrics count a failed attempt.
     pub(super) fn stage(&self) -> &'static str {
         match self {
             Self::CutOff(stage, _)
+            | Self::TimedOut(stage, _)
             | Self::OutOfTime { stage, .. }
             | Self::Failed(stage, _)
             | Self::Unconnected { stage, .. } => stage,
@@ -156,9 +141,11 @@ impl Unfinished {
         let why = match self {
             Self::Failed(_, failure) => return show(failure),
             Self::TransactionEnded => return show(&transaction_ended()),
+            Self::Unrunnable(why) => return show(&Failure::later(None, why.to_string())),
             Self::Remote(remote) => &remote.report.error,
             Self::Blocked(why)
             | Self::CutOff(_, why)
+            | Self::TimedOut(_, why)
             | Self::OutOfTime { why, .. }
             | Self::Stopped(why)
             | Self::Unrecorded(why)

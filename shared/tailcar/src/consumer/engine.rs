@@ -76,14 +76,7 @@ impl<H: Dispatch, Q> Engine<H, Q> {
         Self::with_pools(Pools::of(db), queue, handler, limits)
     }
 
-    /// Like `new`, for a pool that has no hooks or session settings to keep. The engine then resets a session after each job, as in
-    /// Lambda, instead of giving the connection back.
-    #[cfg(feature = "lambda")]
-    pub fn with_own_pool(db: PgPool, queue: Q, handler: H, limits: Limits) -> Self {
-        Self::with_pools(Pools::own(db, None), queue, handler, limits)
-    }
-
-    pub(crate) fn with_pools(pools: Pools, queue: Q, handler: H, limits: Limits) -> Self {
+    pub fn with_pools(pools: Pools, queue: Q, handler: H, limits: Limits) -> Self {
         let state = State {
             db: pools.main.clone(),
             pools,

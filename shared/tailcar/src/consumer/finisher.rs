@@ -23,12 +23,13 @@ use tracing::info;
 
 use super::overlap::Overlap;
 use super::tally::Tally;
+use crate::attempt::apply::{self, Transact};
 use crate::attempt::deadline::Deadline;
 use crate::attempt::finish::{Finish, record};
 use crate::attempt::host::Host;
 use crate::attempt::session::Open;
 use crate::attempt::transaction::{Aborted, SHARED_TIME_MAX, Transaction};
-use crate::attempt::{Attempt, Ready, Unfinished, claim};
+use crate::attempt::{Attempt, Ready, Unfinished};
 use crate::database::pool;
 use crate::database::retries::Retries;
 use crate::database::watchdog::{ANSWER_TIME, within};
@@ -211,7 +212,7 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
                 self.apply(&mut None, ready, false).await
             }
             // Its handler has been told to stop, so it cannot be repeated in this attempt.
-            Unfinished::Failed(stage, _) if unfinished.is_timeout() && crowded > CROWDED => {
+            Unfinished::TimedOut(stage, _) if crowded > CROWDED => {
                 self.overlap.collide();
                 let timeout = ready.attempt.timeout;
                 Err(Unfinished::CutOff(
@@ -270,18 +271,9 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         ready: &Ready<'d>,
         chains: bool,
     ) -> Result<(), Unfinished> {
-        let (began, jobs) = (Instant::now(), std::slice::from_ref(ready));
-        let mut done = self.transact(begun, Transaction::of(jobs).chained(chains), Duration::MAX).await;
-        // If the job's claim was gone inside the transaction but is back after the rollback, the handler has cancelled its own
-        // job. Try again with the claim's token in a setting of the transaction, which makes the database refuse that
-        // cancellation.
-        if matches!(done, Err(Aborted::Unfinished(Unfinished::Lost)))
-            && !ready.attempt.applies_once()
-            && claim::is_held(self.host, &ready.attempt.claim).await
-        {
-            done = self.transact(begun, Transaction::of(jobs).naming_its_claim(), Duration::MAX).await;
-        }
-        done.map(drop).map_err(|aborted| {
+        let began = Instant::now();
+        let mut db = Connection { host: self.host, begun, chains, limit: Duration::MAX };
+        apply::alone(&mut db, self.host, ready).await.map_err(|aborted| {
             aborted
                 .reason()
                 .unwrap_or_else(|| Unfinished::cut_off("apply", ready.prepared_in + began.elapsed()))
@@ -291,16 +283,13 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
     async fn share(&self, jobs: &mut Vec<Ready<'d>>) {
         // A shared transaction is tried only while there would be time to repeat its jobs one by one.
         while jobs.len() > 1 && self.deadline.remaining() > 2 * SHARED_TIME_MAX {
-            match self.transact(&mut None, Transaction::of(&*jobs), SHARED_TIME_MAX).await {
-                Ok(done) => jobs.drain(..done).for_each(|ready| (self.report)(ready.attempt, Ok(()))),
-                // This job's handler has ended the transaction itself. Its rows may be committed, so it must not run again.
-                Err(Aborted::EndedBy(position)) => {
-                    (self.report)(jobs.remove(position).attempt, Err(Unfinished::TransactionEnded));
-                }
-                Err(Aborted::Unfinished(_) | Aborted::TimedOut | Aborted::Stopped(_)) => {
-                    self.count_fallback(jobs.len());
-                    break;
-                }
+            let mut db = Connection { host: self.host, begun: &mut None, chains: false, limit: SHARED_TIME_MAX };
+            let decided = apply::together(&mut db, jobs).await;
+            if decided.is_empty() {
+                return self.tally.count("fallback");
+            }
+            for (ready, outcome) in decided {
+                (self.report)(ready.attempt, outcome);
             }
         }
     }
@@ -308,7 +297,8 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
     async fn in_one_statement(&self, jobs: Vec<Ready<'d>>) {
         let claims: Vec<_> = jobs.iter().map(|ready| &ready.attempt.claim).collect();
         let Ok(done) = Finish::Complete.once(self.host.db(), self.deadline, &claims).await else {
-            self.count_fallback(jobs.len());
+            self.tally.count("fallback");
+            info!(jobs = jobs.len(), "the jobs could not be completed in one statement; each is completed alone");
             return jobs.into_iter().for_each(|ready| drop(self.aside.unbounded_send(ready)));
         };
         let done: HashSet<_> = done.into_iter().collect();
@@ -317,36 +307,34 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
             (self.report)(ready.attempt, if is_done { Ok(()) } else { Err(Unfinished::Lost) });
         }
     }
+}
 
-    /// Runs `transaction` for at most `limit`, in the open transaction in `begun` if there is one. If `transaction` is chained,
-    /// its commit also begins a transaction for the next job, which is left in `begun`.
-    async fn transact(
-        &self,
-        begun: &mut Option<Open>,
-        transaction: Transaction<'_, 'd>,
-        limit: Duration,
-    ) -> Result<usize, Aborted> {
-        let open = match (self.deadline.remaining(), begun.take()) {
+/// Runs a transaction for at most `limit`, in the open transaction in `begun` if there is one. With `chains`, its commit also begins a
+/// transaction for the next job, which is left in `begun`.
+struct Connection<'a> {
+    host: &'a dyn Host,
+    begun: &'a mut Option<Open>,
+    chains: bool,
+    limit: Duration,
+}
+
+impl Transact for Connection<'_> {
+    async fn transact(&mut self, transaction: Transaction<'_, '_>) -> Result<usize, Aborted> {
+        let (host, transaction) = (self.host, transaction.chained(self.chains));
+        let open = match (host.deadline().remaining(), self.begun.take()) {
             (Duration::ZERO, begun) => {
                 begun.into_iter().for_each(Open::close);
                 return Err(too_late().into());
             }
             (_, Some(open)) => open,
             (left, None) => {
-                let acquired = timeout(left, pool::acquire(self.host.db())).await.map_err(|_| too_late())?;
+                let acquired = timeout(left, pool::acquire(host.db())).await.map_err(|_| too_late())?;
                 let connection = acquired.map_err(Unfinished::blocked)?;
-                Open::begin(connection, transaction.beginning(), self.host.pools().is_own)
-                    .await
-                    .map_err(Unfinished::blocked)?
+                Open::begin(connection, transaction.beginning(), host.pools().is_own).await.map_err(Unfinished::blocked)?
             }
         };
-        let committed = transaction.run(open, limit.min(self.deadline.remaining()), self.host).await?;
-        *begun = committed.next;
+        let committed = transaction.run(open, self.limit.min(host.deadline().remaining()), host).await?;
+        *self.begun = committed.next;
         Ok(committed.jobs)
-    }
-
-    fn count_fallback(&self, jobs: usize) {
-        self.tally.count("fallback");
-        info!(jobs, "the jobs could not be finished together; each is finished alone");
     }
 }

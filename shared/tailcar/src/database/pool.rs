@@ -93,7 +93,7 @@ const DIRECT: &str = "tailcar.is_direct";
 /// Says which connections of a pool get the settings of `SESSION`.
 #[cfg(feature = "lambda")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SessionLimits {
+pub enum SessionLimits {
     /// All get them, since the stack's parameters say that no pooler shares their sessions.
     Always,
     /// As `Always`, and the server also ends a direct connection that has been idle for this long. The pool's own idle timeout
@@ -197,7 +197,7 @@ pub(crate) fn named(options: PgConnectOptions) -> PgConnectOptions {
 
 /// The pools of one process, which share a database and a login.
 #[derive(Clone, Debug)]
-pub(crate) struct Pools {
+pub struct Pools {
     pub main: PgPool,
     /// Whether only Tailcar uses `main`. It then resets a session after each job, and may keep it for the next. A service's pool
     /// gets its connection back after each job instead, so that its own hooks run, and its settings stay.

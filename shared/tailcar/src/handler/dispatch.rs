@@ -13,7 +13,7 @@ use super::hook::MakeHook;
 use super::output::Outputs;
 use super::{Failure, FinishMode, Handler, Job};
 use crate::attempt::claim::ClaimedJob;
-use crate::attempt::unfinished::Unrunnable;
+use crate::attempt::unfinished::{Unprepared, Unrunnable};
 use crate::job::JobType;
 
 /// The handlers of one destination (one queue), from which the handler of each job is picked. Every [`Handler`] implements this
@@ -22,9 +22,9 @@ pub trait Dispatch: Send + Sync {
     #[doc(hidden)]
     fn destination(&self) -> &'static str;
 
-    /// Returns the handler of `job`. If there is none, it returns a `Failure` that makes the job wait for a release that has one.
+    /// Returns the handler of `job`. If there is none, the job waits for a release that has one.
     #[doc(hidden)]
-    fn handler_of<'h>(self: Arc<Self>, job: &ClaimedJob) -> Result<Arc<dyn AnyHandler + 'h>, Failure>
+    fn handler_of<'h>(self: Arc<Self>, job: &ClaimedJob) -> Result<Arc<dyn AnyHandler + 'h>, Unrunnable>
     where
         Self: 'h;
 
@@ -63,7 +63,7 @@ impl<H: Handler> Dispatch for H {
         Handler::job_type(self).destination
     }
 
-    fn handler_of<'h>(self: Arc<Self>, _: &ClaimedJob) -> Result<Arc<dyn AnyHandler + 'h>, Failure>
+    fn handler_of<'h>(self: Arc<Self>, _: &ClaimedJob) -> Result<Arc<dyn AnyHandler + 'h>, Unrunnable>
     where
         Self: 'h,
     {
@@ -86,7 +86,7 @@ pub trait AnyHandler: Send + Sync {
     fn prepare<'h>(
         self: Arc<Self>,
         claimed: ClaimedJob,
-    ) -> BoxFuture<'h, Result<Box<dyn Effects + 'h>, Failure>>
+    ) -> BoxFuture<'h, Result<Box<dyn Effects + 'h>, Unprepared>>
     where
         Self: 'h;
 }
@@ -111,14 +111,16 @@ impl<H: Handler> AnyHandler for H {
     fn prepare<'h>(
         self: Arc<Self>,
         claimed: ClaimedJob,
-    ) -> BoxFuture<'h, Result<Box<dyn Effects + 'h>, Failure>>
+    ) -> BoxFuture<'h, Result<Box<dyn Effects + 'h>, Unprepared>>
     where
         Self: 'h,
     {
         Box::pin(async {
             let is_own_type = claimed.job_type == Handler::job_type(&*self).name;
             let job = match Job::read_for(&*self, claimed) {
-                Err(unreadable) if is_own_type => Err(Unrunnable::BadPayload(unreadable.to_string()))?,
+                Err(unreadable) if is_own_type => {
+ return Err(Unprepared::Unrunnable(Unrunnable::BadPayload(unreadable.to_string())));
+ }
                 read => read?,
             };
             let prepared = Handler::prepare(&*self, &job).await?;

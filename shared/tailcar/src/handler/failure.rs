@@ -5,7 +5,6 @@ use std::error::Error;
 use std::fmt;
 use std::time::Duration;
 
-use crate::job::error::RetryAfter;
 use crate::job::{DeadReason, bad_write};
 use crate::process::Failed;
 
@@ -23,6 +22,14 @@ pub enum Failure {
     /// so only every 20th such error in a row counts as an attempt. The exception is a job that is allowed only one attempt. Once
     /// its handler has started, even such an error uses that attempt up, so that its work is not repeated.
     Transient(Box<dyn Error + Send + Sync>),
+    /// The job is retried after a wait that the handler has chosen, until it has no attempts left. The attempt counts whatever the
+    /// error is.
+    RetryAfter {
+        /// How long to wait.
+        after: Duration,
+        /// The cause, which is stored as the job's last error.
+        source: Box<dyn Error + Send + Sync>,
+    },
     /// The job will never succeed. It becomes DEAD with `reason`, without further attempts.
     Permanent {
         /// A word for operators to filter by.
@@ -66,9 +73,9 @@ impl Failure {
     }
 
     /// Retries the job after `wait` instead of its backoff. Unlike [`later`](Self::later), this uses an attempt, so a job that
-    /// keeps failing becomes DEAD. The result is a [`Transient`](Self::Transient).
+    /// keeps failing becomes DEAD.
     pub fn retry_after(wait: Duration, source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
-        Self::transient(RetryAfter { wait, source: source.into() })
+        Self::RetryAfter { after: wait, source: source.into() }
     }
 
     /// Snoozes the job: it runs again after `after`, or after a growing delay if that is `None`. This uses no attempt, so only
@@ -98,9 +105,15 @@ impl Failure {
         Self::Permanent { reason: DeadReason::Handler(word), source: source.into() }
     }
 
+    /// Whether the job is retried, as long as it has attempts left.
+    pub(crate) fn is_retried(&self) -> bool {
+        matches!(self, Self::Transient(_) | Self::RetryAfter { .. })
+    }
+
     fn cause(&self) -> Option<&(dyn Error + Send + Sync + 'static)> {
         match self {
             Self::Transient(source)
+            | Self::RetryAfter { source, .. }
             | Self::Permanent { source, .. }
             | Self::Later { source, .. }
             | Self::Busy { source, .. }
@@ -112,10 +125,8 @@ impl Failure {
     /// Returns a failure that does the same to the job as this one, but has `source` as its cause.
     fn because(&self, source: Failed) -> Self {
         match self {
-            Self::Transient(cause) => match cause.downcast_ref() {
-                Some(RetryAfter { wait, .. }) => Self::retry_after(*wait, source),
-                None => Self::Transient(source),
-            },
+            Self::Transient(_) => Self::Transient(source),
+            Self::RetryAfter { after, .. } => Self::RetryAfter { after: *after, source },
             Self::Permanent { reason, .. } => Self::Permanent { reason: reason.clone(), source },
             Self::Stale => Self::Stale,
             Self::Later { after, .. } => Self::Later { after: *after, source },

@@ -15,7 +15,7 @@ use crate::handler::dispatch::{AnyHandler, Dispatch};
 use crate::handler::hook::MakeHook;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
-use crate::{Failure, JobType, Start};
+use crate::{JobType, Start};
 
 /// A job of an unknown destination waits for a deploy that knows it. A relay makes it DEAD when it is this old.
 #[cfg(feature = "pipeline")]
@@ -147,7 +147,7 @@ impl Dispatch for Router {
         self.hook.as_deref()
     }
 
-    fn handler_of<'h>(self: Arc<Self>, job: &ClaimedJob) -> Result<Arc<dyn AnyHandler + 'h>, Failure>
+    fn handler_of<'h>(self: Arc<Self>, job: &ClaimedJob) -> Result<Arc<dyn AnyHandler + 'h>, Unrunnable>
     where
         Self: 'h,
     {
@@ -155,7 +155,7 @@ impl Dispatch for Router {
             return Ok(Arc::clone(handler));
         }
         let shared = self.for_moved(&job.job_type, job.claim.group().is_some());
-        Ok(shared.and_then(SharedHandler::handler).map_err(Unrunnable::NoHandler)?)
+        shared.and_then(SharedHandler::handler).map_err(Unrunnable::NoHandler)
     }
 
     fn refusal(&self, job_type: &str, has_group: bool) -> Option<String> {

@@ -23,7 +23,6 @@
 //! | `supervisor`, `upkeep` | own the pipeline, and run the reconciler, the schedules and the janitor |
 //! | `receiving` | stores the messages of other services' queues as jobs |
 //! | `sending` | runs the relay for the integration events whose queues the worker has been given |
-//! | `throttle` | spaces out scans while an old snapshot blocks vacuum and makes them slow |
 //! | `status`, `routes`, `metrics` | the health check, the console and the metrics |
 //! | `context` | what the destinations share |
 //!

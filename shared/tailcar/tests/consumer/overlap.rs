@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
+use tailcar::database::pool::Pools;
 use tailcar::consumer::{Engine, Limits};
 use tailcar::database::pool;
 use tailcar::lambda::time_left::TimeLeft;
@@ -161,7 +162,7 @@ async fn run_hurried(db: &PgPool, connections: u32, statements: &[&str]) -> Vec<
     let jobs = enqueue(db, statements).await;
     let messages: Vec<_> = jobs.iter().map(|job| (job.as_str(), inbox::body(job, 0))).collect();
     let engine =
-        Engine::with_own_pool(pool_of(db, connections), Inbox::default(), handler, Limits::default());
+        Engine::with_pools(Pools::own(pool_of(db, connections), None), Inbox::default(), handler, Limits::default());
     engine.consume(inbox::event(&messages), TimeLeft::lasting(MINUTE)).await.unwrap();
     outcomes(db, &jobs).await
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::Value;
 use sqlx::{PgConnection, PgPool};
+use tailcar::database::pool::Pools;
 use tailcar::consumer::{Engine, Limits};
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::{Backoff, DeadReason, Failure, Handler, Job, JobId, JobType, WindowRef};
@@ -178,7 +179,7 @@ impl Bench {
 
     pub async fn with(db: &PgPool, script: &[(&JobId, Act)], inbox: Inbox) -> Self {
         let handler = Scripted::new(db, script).await;
-        Self { engine: Engine::with_own_pool(db.clone(), inbox, handler, Limits::default()), db: db.clone() }
+        Self { engine: Engine::with_pools(Pools::own(db.clone(), None), inbox, handler, Limits::default()), db: db.clone() }
     }
 
     /// Consumes with a minute left; returns the ids of the messages that are kept.

@@ -25,8 +25,8 @@ const KINDS: [&str; 9] = [
     "growing",
 ];
 
-const FAILS: &str = "tailcar_give_back(outbox, 'retry', '1 min', 'down', null)";
-const MEETS_LOCK: &str = "tailcar_give_back(outbox, 'block', '1 min', 'locked', 'LOCK')";
+const FAILS: &str = "tailcar_give_back(outbox, 'transient', '1 min', 'down', null)";
+const MEETS_LOCK: &str = "tailcar_give_back(outbox, 'blocked', '1 min', 'locked', 'LOCK')";
 const CANNOT_READ: &str = "tailcar_fail(job_id, claimed_by, 'unrunnable', 'no locale')";
 const LACKS_HANDLER: &str =
     "tailcar_end_attempt(job_id, claimed_by, 'unrunnable', 'no handler', null, 'UNKNOWN_JOB_TYPE')";

@@ -6,7 +6,7 @@ use chrono::Utc;
 use sqlx::{PgPool, Postgres, Transaction};
 use tailcar::Limit;
 use tailcar::attempt::answer::Answer;
-use tailcar::attempt::claim::claim_new_first;
+use testkit::consumer::claim_new_first;
 use tailcar::relay::admission::admit;
 use testkit::give_back;
 

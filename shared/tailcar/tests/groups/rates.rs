@@ -67,7 +67,7 @@ async fn retry_counts_against_the_rate(db: PgPool) {
     outbox.limit(&[Limit::destination_rate(1, HOUR)]).await;
     outbox.admit().await;
     let end = testkit::give_back::retry(&outbox.db, &running, Duration::ZERO, "down").await;
-    assert_eq!(end.unwrap(), tailcar::attempt::give_back::ClaimEnd::InOutbox, "it began before the rate");
+    assert_eq!(end.unwrap(), testkit::give_back::ClaimEnd::InOutbox, "it began before the rate");
     assert_eq!(outbox.send().await, ["1"]);
 
     outbox.fail("1", Duration::ZERO).await;

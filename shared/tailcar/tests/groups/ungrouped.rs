@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::attempt::answer::Answer;
-use tailcar::attempt::claim::claim_new_first;
+use testkit::consumer::claim_new_first;
 use tailcar::database::job_types::{Declaration, add_missing};
 use tailcar::{Limit, Payload};
 

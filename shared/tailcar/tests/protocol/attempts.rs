@@ -274,13 +274,13 @@ async fn job_whose_process_has_died_stays_marked_until_its_handler_has_run_again
                   from tailcar_job_detail";
 
     for (ending, reason, stored, shown) in [
-        ("defer", None, "snoozed", "snoozed"),
-        ("retry", Some("PROCESS"), "process", "failed"),
-        ("skip", None, "process", "failed"),
-        ("retry", None, "failed", "failed"),
-        ("skip", None, "other", "other"),
-        ("block", Some("PROCESS"), "process", "other"),
-        ("bury", Some("PROCESS"), "failed", "failed"),
+        ("later", None, "snoozed", "snoozed"),
+        ("transient", Some("PROCESS"), "process", "failed"),
+        ("not_started", None, "process", "failed"),
+        ("transient", None, "failed", "failed"),
+        ("not_started", None, "other", "other"),
+        ("blocked", Some("PROCESS"), "process", "other"),
+        ("permanent", Some("PROCESS"), "failed", "failed"),
     ] {
         let _claim = claim(&db, &id).await;
         sqlx::query(give_back).bind(ending).bind(reason).execute(&db).await.unwrap();

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use sqlx::{PgConnection, PgPool};
+use tailcar::database::pool::Pools;
 use tailcar::consumer::{Engine, Limits};
 use tailcar::database::pool;
 use tailcar::lambda::time_left::TimeLeft;
@@ -149,7 +150,7 @@ impl<const HAS_KEYS: bool> Tailcar<HAS_KEYS> {
     /// Invocations side by side. Their futures are not `Send`, so each has its own thread.
     async fn invoke(&self, handler: impl Handler + 'static, messages: Messages, batch: usize) {
         let engine =
-            Arc::new(Engine::with_own_pool(self.functions.clone(), NoRetries, handler, Limits::default()));
+            Arc::new(Engine::with_pools(Pools::own(self.functions.clone(), None), NoRetries, handler, Limits::default()));
         let consumer = |_| {
             let (engine, messages, runtime) = (engine.clone(), messages.clone(), Handle::current());
             let invocations = async move || {

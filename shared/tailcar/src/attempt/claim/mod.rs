@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use sqlx::types::Uuid;
-use sqlx::{PgExecutor, PgPool};
+use sqlx::PgExecutor;
 use tracing::warn;
 
 pub(crate) use self::refusal::refuse_without_handler;
@@ -231,30 +231,15 @@ pub async fn claim_batch(
     claim(db, destination, asked, lease, false).await
 }
 
-/// Gives the same answers as [`claim_batch`] for less work. A cheaper statement first claims the jobs that have never run, and
-/// only the remaining messages go to [`claim_batch`].
-///
-/// If that second statement fails, its messages get [`Answer::Held`], so that the jobs which are already claimed still run.
-pub async fn claim_new_first(
-    db: &PgPool,
-    destination: &str,
-    asked: &[JobRef],
-    lease: Duration,
-) -> Result<Vec<Answered>, Error> {
-    let mut connection = crate::database::pool::acquire(db).await?;
-    let won = claim_new(&mut *connection, destination, asked, lease).await?;
-    let left = unanswered(asked, &won);
-    fill_in(won, claim_batch(&mut *connection, destination, &left, lease).await)
-}
-
-pub(crate) fn unanswered(asked: &[JobRef], answers: &[Option<Answered>]) -> Vec<JobRef> {
+/// Returns those of `asked` that have no answer yet.
+pub fn unanswered(asked: &[JobRef], answers: &[Option<Answered>]) -> Vec<JobRef> {
     asked.iter().zip(answers).filter(|(_, answer)| answer.is_none()).map(|(asked, _)| asked.clone()).collect()
 }
 
 /// Merges the results of two claim statements: each `None` in `answers` is replaced by the next of `others`. If `others` is an
 /// error, each `None` becomes [`Answer::Held`], so that the jobs which the first statement has claimed still run. The error is
 /// returned only if all of `answers` are `None`.
-pub(crate) fn fill_in(
+pub fn fill_in(
     answers: Vec<Option<Answered>>,
     others: Result<Vec<Answered>, Error>,
 ) -> Result<Vec<Answered>, Error> {
@@ -346,7 +331,7 @@ async fn ask_standing(host: &dyn Host, claim: &Claim) -> Result<Standing, Error>
 
 /// Claims the jobs that have never run and may run now. Returns an answer for the first message of each such job, and `None`
 /// for all other messages.
-pub(crate) async fn claim_new(
+pub async fn claim_new(
     db: impl PgExecutor<'_>,
     destination: &str,
     asked: &[JobRef],

@@ -41,15 +41,6 @@ fn is_from_pooler(refusal: &PgDatabaseError) -> bool {
     refusal.severity() == PgSeverity::Fatal && refusal.file().is_none() && !is_mistake && !names_mistake
 }
 
-/// Wraps an error for which a handler has asked to retry its job after `wait`. The attempt then counts whatever the error is, so
-/// this is never an [`Obstacle`].
-#[derive(Debug, thiserror::Error)]
-#[error("{source}")]
-pub(crate) struct RetryAfter {
-    pub wait: std::time::Duration,
-    pub source: Box<dyn std::error::Error + Send + Sync>,
-}
-
 /// A transient reason for a statement's failure that has nothing to do with the statement's own work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
@@ -66,9 +57,6 @@ pub(crate) enum Obstacle {
 impl Obstacle {
     /// Returns the obstacle that `error` or one of its causes reports, if any.
     pub(crate) fn of(error: &(dyn std::error::Error + 'static)) -> Option<Self> {
-        if error.is::<RetryAfter>() {
-            return None;
-        }
         // `anyhow` hides an `sqlx::Error` from a downcast. So look for the database's error, which is the source of the
         // `sqlx::Error`, and recognise the other kinds by their text.
         let found = match error.downcast_ref::<Box<dyn DatabaseError>>() {

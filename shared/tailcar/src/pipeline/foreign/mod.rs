@@ -229,7 +229,9 @@ fn with_type(
     if is_movable {
         pipeline.movable.push(Arc::new(proxy.clone()));
     }
-    pipeline.handler(proxy)
+    let job_type = proxy.job_type;
+    pipeline.handlers.push((job_type, Box::new(|_| Box::pin(async { Ok(Box::new(proxy) as _) }))));
+    pipeline
 }
 
 fn no_handler() -> MakeHandler {

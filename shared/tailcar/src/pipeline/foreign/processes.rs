@@ -6,15 +6,18 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde::Serialize;
-use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
+use sqlx::PgConnection;
 
+use crate::attempt::claim::ClaimedJob;
 use crate::attempt::delegation::Delegation;
 use crate::attempt::output::Output;
 use crate::attempt::report::Remote;
+use crate::attempt::unfinished::Unprepared;
+use crate::handler::dispatch::{AnyHandler, Effects};
 use crate::handler::output::Outputs;
 use crate::worker::capacity::Capacity;
-use crate::{Death, ExternalHandler, Failure, Job, JobType, PartCounts};
+use crate::{Death, Failure, FinishMode, JobType, PartCounts};
 
 /// After a crash, a job runs beside other jobs of crashed processes. When that has gone wrong so many times in a row, few such jobs
 /// are left, and each gets a process to itself.
@@ -94,58 +97,81 @@ pub(super) struct Proxy {
     pub processes: Arc<dyn Processes>,
 }
 
-impl ExternalHandler for Proxy {
-    type Payload = IgnoredAny;
-
+impl AnyHandler for Proxy {
     fn job_type(&self) -> JobType {
         self.job_type
+    }
+
+    fn prepares(&self) -> bool {
+        true
+    }
+
+    /// A handler's transaction is the child process's own.
+    fn has_transaction(&self) -> bool {
+        false
     }
 
     fn outputs(&self) -> Outputs {
         Outputs::ANY
     }
 
-    async fn run(&self, job: &Job<IgnoredAny>) -> Result<(), Failure> {
-        let (assignment, claim) = (Assignment::new(job, self.has_transaction), &job.claimed().claim);
-        // Taking the delegation records that the handler completes the job in its own transaction, so that the worker never does.
-        // The handler's process may die right after the commit, and then only the database knows whether the job is done.
-        if self.has_transaction {
-            drop(Delegation::take(claim));
-        }
-        claim.output().set(self.processes.run(assignment).await.map_err(Failure::transient)?);
-        if self.has_transaction {
-            claim.delegation().mark_committed();
-        }
-        Ok(())
+    fn prepare<'h>(self: Arc<Self>, job: ClaimedJob) -> BoxFuture<'h, Result<Box<dyn Effects + 'h>, Unprepared>>
+    where
+        Self: 'h,
+    {
+        Box::pin(async move {
+            let claim = job.claim.clone();
+            // Taking the delegation records that the handler completes the job in its own transaction, so that the worker never
+            // does. The handler's process may die right after the commit, and then only the database knows whether the job is done.
+            if self.has_transaction {
+                drop(Delegation::take(&claim));
+            }
+            let output = self.processes.run(Assignment::new(job, self.has_transaction)).await;
+            claim.output().set(output.map_err(|remote| Unprepared::Remote(Box::new(remote)))?);
+            if self.has_transaction {
+                claim.delegation().mark_committed();
+            }
+            Ok(Box::new(NoRows) as Box<dyn Effects>)
+        })
+    }
+}
+
+struct NoRows;
+
+impl Effects for NoRows {
+    fn finish_mode(&self) -> FinishMode {
+        FinishMode::NO_WRITES
+    }
+
+    fn apply<'a>(&'a self, _: &'a mut PgConnection) -> BoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async { Ok(()) })
     }
 }
 
 impl Assignment {
-    fn new(job: &Job<IgnoredAny>, has_transaction: bool) -> Self {
-        let claimed = job.claimed();
-        let is_suspect = claimed.claim.needs_own_process();
+    fn new(job: ClaimedJob, has_transaction: bool) -> Self {
+        let (claim, is_suspect) = (&job.claim, job.claim.needs_own_process());
         Self {
-            job_type: claimed.job_type.clone(),
+            job_type: job.job_type,
             is_suspect,
-            needs_own_process: is_suspect
-                && (claimed.claim.blocked_count() >= SHARED_TRIES_MAX || claimed.claim.is_only_attempt()),
-            job_id: job.id().to_string(),
-            token: claimed.claim.claimed_by().to_string(),
-            payload: claimed.payload.clone(),
-            unset_fields: claimed.unset_fields.clone(),
-            key: job.key().map(str::to_owned),
-            group: job.group().map(str::to_owned),
-            attempt: job.attempt(),
-            max_attempts: claimed.max_attempts,
-            deferrals: job.deferrals(),
-            enqueued_at: (claimed.enqueued_at - chrono::DateTime::UNIX_EPOCH).as_seconds_f64(),
-            trace_header: claimed.trace_header.clone(),
+            needs_own_process: is_suspect && (claim.blocked_count() >= SHARED_TRIES_MAX || claim.is_only_attempt()),
+            job_id: claim.job_id().to_string(),
+            token: claim.claimed_by().to_string(),
+            payload: job.payload,
+            unset_fields: job.unset_fields,
+            key: claim.key().map(str::to_owned),
+            group: claim.group().map(str::to_owned),
+            attempt: claim.attempt_count(),
+            max_attempts: job.max_attempts,
+            deferrals: claim.deferred_count(),
+            enqueued_at: (job.enqueued_at - chrono::DateTime::UNIX_EPOCH).as_seconds_f64(),
+            trace_header: job.trace_header,
             has_transaction,
-            death: job.death().cloned(),
-            parent_id: job.parent_id().map(ToString::to_string),
-            step: Some(job.step()).filter(|step| *step > 0),
-            checkpoint: claimed.checkpoint.clone().and_then(|text| RawValue::from_string(text).ok()),
-            parts: claimed.parts,
+            death: claim.death().cloned(),
+            parent_id: job.parent_id.map(|id| id.to_string()),
+            step: Some(job.step).filter(|step| *step > 0),
+            checkpoint: job.checkpoint.and_then(|text| RawValue::from_string(text).ok()),
+            parts: job.parts,
             dead_reason: None,
             last_error: None,
         }

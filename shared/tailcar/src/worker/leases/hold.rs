@@ -20,7 +20,7 @@ use crate::database::bounded_pool::BoundedPool;
 use crate::database::pool::Pools;
 use crate::process::telemetry::Chain;
 use crate::worker::context::Context;
-use crate::{Error, Failure, FinishMode};
+use crate::{Error, FinishMode};
 
 /// The time limit, in lease lengths, of a job's transaction at repeatable read or serializable. Renewing the lease updates the
 /// job's row, which would make such a transaction fail with a serialization error when it completes the job. So the lease is
@@ -92,10 +92,10 @@ impl Hold {
     /// job an attempt.
     pub fn attribute_to_shutdown(&self, unfinished: Unfinished) -> Unfinished {
         match unfinished {
-            Unfinished::Failed(_, Failure::Transient(source))
-                if self.worker.leases.is_closing() && self.claim.stop().is_watched() =>
+            Unfinished::Failed(_, failure)
+                if failure.is_retried() && self.worker.leases.is_closing() && self.claim.stop().is_watched() =>
             {
-                Unfinished::Stopped(format!("{SHUT_DOWN}: {}", Chain(&*source)))
+                Unfinished::Stopped(format!("{SHUT_DOWN}: {}", Chain(&failure)))
             }
             unfinished => unfinished,
         }

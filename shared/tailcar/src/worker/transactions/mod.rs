@@ -15,10 +15,11 @@ pub(super) use self::permits::{Permit, Permits};
 use self::sharing::Members;
 use super::leases::Hold;
 use crate::Failure;
+use crate::attempt::apply::{self, Transact};
 use crate::attempt::host::Host;
 use crate::attempt::session::Open;
-use crate::attempt::transaction::{Aborted, Transaction};
-use crate::attempt::{Ready, Unfinished, claim};
+use crate::attempt::transaction::{Aborted, SHARED_TIME_MAX, Transaction};
+use crate::attempt::{Ready, Unfinished};
 use crate::database::pool;
 use crate::database::retries::Retries;
 use crate::job::error::Obstacle;
@@ -78,18 +79,7 @@ impl Transactions {
             Some(permit) => permit,
             None => self.permit_for(ready, hold).await?,
         };
-        let transaction = || Transaction::of([ready]).with_settings(hold.settings()).chained(true);
-        let mut done = run(transaction(), hold).await;
-        // If the transaction found its claim gone, but the claim is back after the rollback, then the handler has cancelled its
-        // own job within the transaction. The second try tells the database which claim is running, so that the database refuses
-        // that cancellation.
-        if matches!(done, Err(Aborted::Unfinished(Unfinished::Lost)))
-            && !ready.attempt.applies_once()
-            && claim::is_held(hold, &ready.attempt.claim).await
-        {
-            done = run(transaction().naming_its_claim(), hold).await;
-        }
-        done.map_err(|aborted| {
+        apply::alone(&mut Connection(hold), hold, ready).await.map_err(|aborted| {
             aborted.reason().unwrap_or_else(|| Unfinished::Failed("apply", Failure::transient(TOO_LONG)))
         })
     }
@@ -100,16 +90,21 @@ impl Transactions {
     }
 }
 
-async fn run(transaction: Transaction<'_, '_>, hold: &Hold) -> Result<(), Aborted> {
-    let limit = hold.before_transaction(transaction.mode()).await?;
-    let open = Box::pin(begin(&transaction, hold)).await.map_err(Unfinished::blocked)?;
-    hold.watch(Some(open.backend));
-    let done = transaction.run(open, limit, hold).await;
-    hold.watch(None);
-    done.map(drop)
-}
+/// Takes a connection from the pool for each transaction. The hold is that of the transaction's first job.
+struct Connection<'a>(&'a Hold);
 
-async fn begin(transaction: &Transaction<'_, '_>, hold: &Hold) -> sqlx::Result<Open> {
-    let pools = hold.pools();
-    Open::begin(pool::acquire(&pools.main).await?, transaction.beginning(), pools.is_own).await
+impl Transact for Connection<'_> {
+    async fn transact(&mut self, transaction: Transaction<'_, '_>) -> Result<usize, Aborted> {
+        let (hold, pools) = (self.0, self.0.pools());
+        let transaction = transaction.with_settings(hold.settings()).chained(true);
+        // A shared transaction is too short to need a longer lease.
+        let is_shared = transaction.is_shared();
+        let limit = if is_shared { SHARED_TIME_MAX } else { hold.before_transaction(transaction.mode()).await? };
+        let begin = async { Open::begin(pool::acquire(&pools.main).await?, transaction.beginning(), pools.is_own).await };
+        let open = Box::pin(begin).await.map_err(Unfinished::blocked)?;
+        hold.watch(Some(open.backend).filter(|_| !is_shared));
+        let done = transaction.run(open, limit, hold).await;
+        hold.watch(None);
+        done.map(|committed| committed.jobs)
+    }
 }

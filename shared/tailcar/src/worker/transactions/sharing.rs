@@ -4,18 +4,17 @@
 //! A job that the shared transaction does not finish is run again in a transaction of its own. So a job never loses an attempt
 //! because another job has failed.
 
+use std::borrow::Borrow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::time::sleep;
-use tracing::info;
 
-use super::Transactions;
+use super::{Connection, Transactions};
 use crate::FinishMode;
 use crate::attempt::host::Host;
-use crate::attempt::transaction::{Aborted, SHARED_TIME_MAX, Transaction};
-use crate::attempt::{Ready, Unfinished};
+use crate::attempt::{Ready, Unfinished, apply};
 use crate::worker::leases::Hold;
 
 /// How long the first job of a shared transaction waits for others to join. It is enough for the tasks of jobs that were claimed
@@ -30,6 +29,12 @@ struct Member {
     ready: Arc<Ready<'static>>,
     hold: Arc<Hold>,
     reply: oneshot::Sender<Result<(), Unfinished>>,
+}
+
+impl Borrow<Ready<'static>> for Member {
+    fn borrow(&self) -> &Ready<'static> {
+        &self.ready
+    }
 }
 
 #[derive(Default)]
@@ -50,9 +55,6 @@ impl Members {
         // A job whose lease may be about to end is left out. It then runs in a transaction of its own, which extends the lease
         // first.
         members.retain(|member| member.hold.is_certain());
-        // A job may belong to a time window of a dataset. Jobs of earlier windows go first, because the work on a later window
-        // may build on theirs.
-        members.sort_by(|one, other| one.ready.window.cmp(&other.ready.window));
         members
     }
 
@@ -71,7 +73,7 @@ impl Transactions {
         if self.members.add(Member { kind, ready: Arc::clone(ready), hold: Arc::clone(hold), reply }) {
             sleep(GATHER_TIME).await;
             let _permit = self.permits.take(hold.destination()).await;
-            Box::pin(self.share(self.members.take(kind))).await;
+            Box::pin(share(self.members.take(kind))).await;
         }
         // If the reply was dropped, the shared transaction has not finished this job.
         match done.await {
@@ -79,25 +81,12 @@ impl Transactions {
             Err(_) => Box::pin(self.finish(ready, hold, None)).await,
         }
     }
+}
 
-    async fn share(&self, mut members: Vec<Member>) {
-        let [Member { hold, .. }, _, ..] = &members[..] else { return };
-        let transaction =
-            Transaction::of(members.iter().map(|member| &*member.ready)).with_settings(hold.settings());
-        let Ok(open) = super::begin(&transaction, hold).await else { return };
-        match transaction.chained(true).run(open, SHARED_TIME_MAX, &**hold).await {
-            Ok(done) => members.drain(..done.jobs).for_each(|member| drop(member.reply.send(Ok(())))),
-            // The handler of the job at `position` has itself committed or rolled back the transaction. That job's rows may be
-            // committed, so it gets an error instead of a second try.
-            Err(Aborted::EndedBy(position)) => {
-                drop(members.remove(position).reply.send(Err(Unfinished::TransactionEnded)));
-            }
-            Err(_) => {
-                info!(
-                    jobs = members.len(),
-                    "the jobs could not be finished together; each is finished alone"
-                );
-            }
-        }
+async fn share(mut members: Vec<Member>) {
+    let [Member { hold, .. }, _, ..] = &members[..] else { return };
+    let hold = Arc::clone(hold);
+    for (member, outcome) in apply::together(&mut Connection(&hold), &mut members).await {
+        drop(member.reply.send(outcome));
     }
 }

@@ -58,7 +58,7 @@ pub const ODDITIES: [Story; 8] = [
     HasJustFailed,
 ];
 
-const SNOOZE: &str = "'defer', '8 hours', 'quiet hours', null";
+const SNOOZE: &str = "'later', '8 hours', 'quiet hours', null";
 
 pub struct Told {
     pub story: Story,
@@ -115,9 +115,9 @@ impl Story {
         let names = match self {
             Fails | FailsAfterSnooze | FailsInOrder | IsInterrupted => {
                 if self == FailsAfterSnooze {
-                    day.attempt(jobs, "'defer', '0 s', 'not yet', null").await;
+                    day.attempt(jobs, "'later', '0 s', 'not yet', null").await;
                 }
-                let ending = if self == IsInterrupted { "block" } else { "retry" };
+                let ending = if self == IsInterrupted { "blocked" } else { "transient" };
                 for _ in 1..times {
                     day.attempt(jobs, &format!("'{ending}', '0 s', '{error}', 'LOCK'")).await;
                 }
@@ -133,7 +133,7 @@ impl Story {
                 return [job_type, error].into_iter().chain(group).collect();
             }
             DiesInOrder => {
-                day.attempt(jobs, &format!("'bury', '0 s', '{error}', 'REFUSED'")).await;
+                day.attempt(jobs, &format!("'permanent', '0 s', '{error}', 'REFUSED'")).await;
                 vec!["dead".to_owned(), "group".to_owned()]
             }
             Crashes => {
@@ -145,7 +145,7 @@ impl Story {
                 vec![job_type, format!("{times} crashes in a row")]
             }
             HasNoHandler => {
-                day.attempt(jobs, "'defer', '5 min', 'unknown', 'UNKNOWN_JOB_TYPE'").await;
+                day.attempt(jobs, "'unrunnable', '5 min', 'unknown', 'UNKNOWN_JOB_TYPE'").await;
                 vec![job_type, "handler".to_owned()]
             }
             Hangs => {
@@ -238,7 +238,7 @@ impl Story {
             }
             _ => {
                 day.enqueue(jobs, 1, "null").await;
-                day.attempt(jobs, "'retry', '1 hour', 'no such mailbox', null").await;
+                day.attempt(jobs, "'transient', '1 hour', 'no such mailbox', null").await;
                 if self == HasOneBadJob {
                     day.elapse(jobs, minutes).await;
                     day.succeed(

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use sqlx::Connection as _;
 use tailcar::attempt::answer::Answer;
-use tailcar::attempt::claim::{Answered, Claim, JobRef, claim_new_first, claim_suspect};
+use tailcar::attempt::claim::{Answered, Claim, JobRef, claim_suspect};
+use testkit::consumer::claim_new_first;
 use tailcar::attempt::finish;
 use tailcar::attempt::report::{Kind, Report};
 use tailcar::job::window::{self, Correction, NewWindow, Opened, WindowState};

@@ -4,7 +4,8 @@ use futures::future::{join_all, try_join};
 use sqlx::PgPool;
 use tailcar::JobId;
 use tailcar::attempt::answer::Answer;
-use tailcar::attempt::claim::{Answered, JobRef, claim_batch, claim_new_first, claim_suspect};
+use tailcar::attempt::claim::{Answered, JobRef, claim_batch, claim_suspect};
+use testkit::consumer::claim_new_first;
 use testkit::jobs::{DESTINATION, LEASE, asked, fence_of, put_in_state, queued_job};
 use testkit::pools::crowd;
 

@@ -1,5 +1,6 @@
 //! What holds in a worker as it does in Lambda. Each test runs in both.
 
+use tailcar::database::pool::Pools;
 use tailcar::consumer::{Engine, Limits};
 use tailcar::process::time_left::TimeLeft;
 use tailcar::{Handler, JobId, JobRequest};
@@ -47,7 +48,7 @@ impl Host {
             return worker.stop().await;
         }
         let (destination, is_over) = (handler.job_type().destination, std::cell::Cell::new(false));
-        let engine = Engine::with_own_pool(pool(db, 8), Inbox::default(), handler, Limits::default());
+        let engine = Engine::with_pools(Pools::own(pool(db, 8), None), Inbox::default(), handler, Limits::default());
         let deliver = async {
             while !is_over.get() {
                 for body in due_messages(db, destination).await {
