@@ -7,9 +7,9 @@ import unittest
 from tools.stack import __main__ as stack
 from tools.stack.paths import PROJECT
 
-PLACES = ("*", "docs/**/*", "examples/*/*", "python/*/*", "schema/*", "tools/**/*")
+PLACES = ("*", "cli/**/*", "docs/**/*", "examples/*/*", "python/*/*", "schema/*", "tools/**/*")
 PAGES = [page for pages in PLACES for page in PROJECT.glob(f"{pages}.md")]
-FOLDERS = ("docs/", "examples/", "functions/", "migrations/", "python/", "schema/", "shared/", "tests/", "tools/")
+FOLDERS = ("cli/", "docs/", "examples/", "functions/", "migrations/", "python/", "schema/", "shared/", "tests/", "tools/")
 """Names that begin with one of these are files of the project."""
 
 MADE_BY_THE_READER = ("tests/jobs.rs",)

@@ -1,8 +1,9 @@
 //! The connection on which a handler's `apply` writes its rows, together with its open transaction.
 //!
 //! No job inherits another's session. A connection of Tailcar's own is reset in the message that ends the job's transaction, which
-//! reaches the same server process even behind a pooler. A connection of the service's pool goes back to that pool after each job, so
-//! that the pool's hooks run. Tailcar only restores its role and search path, on which its own statements depend.
+//! reaches the same server process even behind a pooler, to the settings that were read from that process. A connection of the
+//! service's pool goes back to that pool after each job, so that the pool's hooks run. Tailcar only restores its role and search
+//! path, on which its own statements depend.
 //!
 //! A *message* here is one message of PostgreSQL's protocol. It can hold several statements, which then take a single round
 //! trip.
@@ -14,7 +15,6 @@ use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgTransaction, Row};
 
 use crate::database::backend::Backend;
-use crate::database::pool::SESSION;
 use crate::database::pooled::Pooled;
 use crate::database::watchdog::{ANSWER_TIME, silence, within};
 use crate::fault::FaultPoint;
@@ -24,10 +24,14 @@ use crate::fault::FaultPoint;
 /// handler may want to lock a table before that happens.
 pub(super) const NEXT_START: &str = "statement_timestamp() as next_start";
 
-/// The settings that `reset all` must not change, besides the limits of [`SESSION`]. Tailcar sets the first one, and a pooler applies
-/// the others with `set`, which it would not repeat after a reset.
-const KEPT_SETTINGS: [&str; 6] =
-    ["idle_session_timeout", "application_name", "client_encoding", "DateStyle", "TimeZone", "search_path"];
+/// An SQL expression for what has been set in the session so far, as a quoted JSON object. That may be Tailcar's own limits, the
+/// settings that a pooler applies for each client, or those of its connect query. Nobody would repeat them after a reset. The role
+/// comes last, since it may lack the permission to change the others.
+const KEPT_SETTINGS: &str = "
+    (select quote_literal(json_object_agg(name, current_setting(name) order by name = 'role', name = 'session_authorization'))
+       from (select name from pg_catalog.pg_settings
+              where source = 'session' and name !~ '^transaction_(isolation|read_only|deferrable)$'
+              union all values ('session_authorization'), ('role')) as kept)";
 
 const OPEN: &str = "the transaction has not ended";
 
@@ -95,7 +99,7 @@ impl Open {
     pub(crate) async fn begin(connection: Pooled, beginning: String, is_own: bool) -> sqlx::Result<Self> {
         let mut lent = Lent::new(MutBorrow::new(connection), |_| None);
         let (backend, settings) = (Backend::COLUMNS, Settings::SHOW);
-        let kept = if is_own { kept_settings() } else { "null".to_owned() };
+        let kept = if is_own { KEPT_SETTINGS } else { "null" };
         let message = format!(
             "-- transaction::begin\nselect {backend}, {NEXT_START}, {kept} as kept; {settings}; commit; {beginning}"
         );
@@ -108,9 +112,12 @@ impl Open {
             let (first, settings) = rows.split_first().ok_or(sqlx::Error::RowNotFound)?;
             let settings = Settings::read(settings).ok_or(sqlx::Error::RowNotFound)?;
             let own_role = format!("set local role = \"{}\";", settings.role.replace('"', "\"\""));
-            let reset = first
-                .try_get::<Option<&str>, _>("kept")?
-                .map(|kept| format!("{own_role} select tailcar_outbox.tailcar_reset_session({kept})"));
+            // Behind a pooler, a handler that has committed by itself may have moved on to another server process. That one must not
+            // get the settings of this one.
+            let pid: i32 = first.try_get("pid")?;
+            let reset = first.try_get::<Option<&str>, _>("kept")?.map(|kept| {
+                format!("{own_role} select tailcar_outbox.tailcar_reset_session({kept}) where pg_catalog.pg_backend_pid() = {pid}")
+            });
             Ok((Backend::read(first)?, settings, own_role, reset, next_start(&rows)))
         };
         match within(ANSWER_TIME, begin).await.unwrap_or_else(|_| Err(silence())) {
@@ -185,15 +192,6 @@ impl Open {
     pub(crate) fn close(self) {
         self.lent.close();
     }
-}
-
-/// Returns an SQL expression for the present values of the kept settings, as a quoted JSON object.
-fn kept_settings() -> String {
-    let names: Vec<_> = SESSION.iter().map(|(name, _)| *name).chain(KEPT_SETTINGS).collect();
-    format!(
-        "(select quote_literal(json_object_agg(name, current_setting(name))) from unnest('{{{}}}'::text[]) as name)",
-        names.join(",")
-    )
 }
 
 /// Reads the start time of the new transaction from the result of a query that selects [`NEXT_START`] first.

@@ -39,7 +39,7 @@ const TRUST_TIME: Duration = Duration::from_millis(100);
 /// Connections are replaced regularly, so that a new address or password is noticed.
 const MAX_LIFETIME: Duration = Duration::from_mins(9);
 /// Limits that the server enforces for each session.
-pub(crate) const SESSION: [(&str, &str); 4] = [
+const SESSION: [(&str, &str); 4] = [
     ("statement_timeout", "30s"),
     ("lock_timeout", "5s"),
     // Lambda may freeze a process in the middle of a transaction, which must not keep its row locks then.

@@ -1,5 +1,9 @@
 //! Requests that cannot be applied fail with their cause, and write nothing.
 
+use tailcar::JobType;
+use tailcar::database::Declarations;
+use tailcar::database::job_types::Declaration;
+
 use super::fixtures::*;
 
 fn nested(levels: u32) -> Value {

@@ -1,8 +1,11 @@
 //! What a job leaves in its database session reaches no other job, in a worker or in the consumer that Lambda and a local run use.
 
 use sqlx::PgConnection;
+use tailcar::consumer::{Engine, Limits};
+use tailcar::database::pool::Pools;
+use tailcar::process::time_left::TimeLeft;
 use tailcar::{FinishMode, Handler};
-use testkit::HandlerKit;
+use testkit::{HandlerKit, Inbox, inbox};
 
 use super::fixtures::*;
 
@@ -124,6 +127,28 @@ mod needs_session {
         Pipeline::new().handler(Careless).run_until(&db, until_true(&db, ALL_DONE)).await.unwrap();
 
         assert_clean(&db, "settings", "tailcar UTC 5s").await;
+    }
+
+    #[testkit::test(OwnSchema)]
+    async fn reset_keeps_what_a_poolers_connect_query_has_set(db: PgPool) {
+        const SHOW: &str = "select concat_ws(', ', current_setting('role') = session_user, current_setting('work_mem'),
+                                             current_setting('default_transaction_isolation'), current_setting('TimeZone'))";
+        execute(&db, SEEN).await;
+        add(&db, Call {}, 3).await;
+        let server_connection = pool(&db, 1);
+        let connect_query = "select set_config('role', session_user, false); set work_mem = '64MB';
+                             set default_transaction_isolation = 'repeatable read'";
+        execute(&server_connection, connect_query).await;
+        let pools = Pools::own(server_connection.clone(), None);
+        let engine = Engine::with_pools(pools, Inbox::default(), Careless, Limits::default());
+
+        let bodies = sqlx::query_scalar("select tailcar_message(1, job_type, job_id, 0) from outbox");
+        for body in bodies.fetch_all(&db).await.unwrap() {
+            engine.consume(inbox::event(&[("m", body)]), TimeLeft::lasting(Duration::from_mins(1))).await.unwrap();
+        }
+
+        assert_eq!(text(&db, "select count(*) from seen where tenant is null").await, "3");
+        assert_eq!(text(&server_connection, SHOW).await, "t, 64MB, repeatable read, UTC");
     }
 
     #[testkit::test(OwnSchema, medium)]
