@@ -12,5 +12,7 @@ CREATE TABLE tailcar_schedule (
     -- that was noticed.
     skipped_tick timestamp with time zone,
     skipped_at timestamp with time zone,
+    -- For each of the expressions, what utc_offset is for a stored schedule. It is null if only 0.2 has advanced the row.
+    utc_offsets jsonb,
     CONSTRAINT tailcar_schedule_pkey PRIMARY KEY (job_type)
 );

@@ -34,6 +34,11 @@ CREATE TABLE tailcar_stored_schedule (
     -- Why the schedule's ticks cannot be enqueued, and in failed_at since when.
     error text,
     failed_at timestamp with time zone,
+    -- enqueued_until plus this many seconds is the wall-clock time that the ticks have reached. A host with other time
+    -- zone rules goes on from there. It counts only while next_tick is set, and is null if 0.2 has set that.
+    utc_offset bigint,
+    -- The release of the time zone database with which next_tick was computed, such as 2026f, or empty if unknown.
+    zone_rules text COLLATE "C" NOT NULL DEFAULT ''::text,
     CONSTRAINT tailcar_stored_schedule_pkey PRIMARY KEY (job_type, key, ends_at)
 ) WITH (autovacuum_vacuum_threshold=1000, autovacuum_vacuum_scale_factor=0.1, autovacuum_vacuum_cost_delay=0);
 
@@ -41,6 +46,10 @@ CREATE TABLE tailcar_stored_schedule (
 -- keeps a compare-and-set of enqueued_until from using this index.
 CREATE INDEX tailcar_stored_schedule_by_progress ON tailcar_stored_schedule USING btree (enqueued_until)
     WHERE enqueued_until > '-infinity'::timestamp with time zone;
+
+-- It finds the rows that a host with newer time zone rules has to evaluate again.
+CREATE INDEX tailcar_stored_schedule_by_rules ON tailcar_stored_schedule USING btree (zone_rules)
+    WHERE zone <> 'UTC'::text AND failed_at IS NULL;
 
 CREATE INDEX tailcar_stored_schedule_due ON tailcar_stored_schedule USING btree (due_at) WHERE due_at IS NOT NULL;
 

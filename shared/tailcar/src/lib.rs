@@ -180,3 +180,6 @@ pub mod repair;
 #[cfg(feature = "worker")]
 #[doc(hidden)]
 pub mod worker;
+#[cfg(feature = "_engine")]
+#[doc(hidden)]
+pub mod zone;

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use chrono_tz::Tz;
 use clap::Parser;
+use tailcar::zone::Zone;
 
 /// Replays a trading session through the deployed functions, kills some of them, and checks for losses.
 ///
@@ -26,7 +26,7 @@ pub struct Arguments {
 
     /// Time zone of the market, and of timestamps without an offset. It is required unless the bars have New York's offset or hours.
     #[arg(long, value_name = "TZ")]
-    pub zone: Option<Tz>,
+    pub zone: Option<Zone>,
 
     /// Seed of the generated session.
     #[arg(long, default_value_t = 1, conflicts_with = "data")]

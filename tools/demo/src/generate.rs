@@ -11,7 +11,7 @@ mod market;
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, Duration, NaiveDate, NaiveTime, Utc};
-use chrono_tz::{America::New_York, Tz};
+use tailcar::zone::Zone;
 
 pub use headlines::Headline;
 pub use market::Shock;
@@ -19,7 +19,9 @@ pub use market::Shock;
 /// Minutes of the session: 09:30 to 15:59.
 pub const MINUTES: u32 = 390;
 
-pub const ZONE: Tz = New_York;
+pub fn new_york() -> Zone {
+    Zone::named("America/New_York")
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Company {
@@ -73,7 +75,7 @@ impl Scenario {
         NaiveDate::from_ymd_opt(2026, 5, 12).unwrap_or_default()
     }
 
-    /// All bars as one CSV file, with times in [`ZONE`] without an offset.
+    /// All bars as one CSV file, with times in [`new_york`] without an offset.
     pub fn bars(&self) -> &str {
         &self.bars
     }
@@ -173,6 +175,6 @@ mod tests {
         let lowest = rows
             .filter(|row| row[1] == symbol)
             .min_by_key(|row| row[5].parse::<rust_decimal::Decimal>().unwrap());
-        assert_eq!(lowest.unwrap()[0], at.with_timezone(&ZONE).format("%F %T").to_string());
+        assert_eq!(lowest.unwrap()[0], at.with_timezone(&new_york()).format("%F %T").to_string());
     }
 }

@@ -1,8 +1,9 @@
 -- Enqueues the ticks of stored schedules, and records their progress. Returns how many jobs it has created.
 --
 -- Each element of `steps` names a row as tailcar_due_schedules returned it, and has what the host has computed: the `ticks` that
--- get a job, up to `until`, the next_tick after that, and the last skipped_tick. A row that has changed since, or is locked, is
--- left alone. So any number of hosts may do this at once, and none waits for a writer.
+-- get a job, up to `until`, the next_tick after that, and the last skipped_tick. until_offset and zone_rules say how the host has
+-- read the wall clock. A row that has changed since, or is locked, is left alone. So any number of hosts may do this at once,
+-- and none waits for a writer.
 CREATE OR REPLACE FUNCTION tailcar_advance_schedules(steps jsonb)
  RETURNS integer
  LANGUAGE plpgsql
@@ -23,15 +24,18 @@ begin
         select place, step.*,
                array(select tailcar_id_of_key(job_type, tailcar_tick_key(tick, version, key)) from unnest(ticks) as tick) as job_ids
           from jsonb_to_recordset(steps) as step (job_type text, key text, version bigint, ends_at timestamptz, enqueued_until timestamptz,
-                                                  ticks timestamptz[], until timestamptz, next_tick timestamptz, skipped_tick timestamptz)
+                                                  utc_offset bigint, ticks timestamptz[], until timestamptz, until_offset bigint,
+                                                  zone_rules text, next_tick timestamptz, skipped_tick timestamptz)
          cross join lateral (select ctid
                                from tailcar_stored_schedule
                               where (job_type, key, ends_at) = (step.job_type, step.key, coalesce(step.ends_at, 'infinity'))
                                 and ((version, enqueued_until) = (step.version, step.enqueued_until)) is true
+                                and tailcar_stored_schedule.utc_offset is not distinct from step.utc_offset
                                 for update skip locked) as unchanged (place)
     ), advanced as (
         update tailcar_stored_schedule as known
            set (enqueued_until, next_tick, due_at, error, failed_at) = (until, locked.next_tick, locked.next_tick, null, null),
+               (utc_offset, zone_rules) = (until_offset, coalesce(locked.zone_rules, '')),
                skipped_tick = coalesce(locked.skipped_tick, known.skipped_tick),
                skipped_at = case when locked.skipped_tick is null then skipped_at else now() end,
                (recent_ticks, recent_job_ids) = (

@@ -21,9 +21,9 @@ begin
         -- The old version may owe a tick that no host has enqueued yet. Until it has been evaluated, that could be any whole minute.
         if coalesce(old.next_tick, date_trunc('minute', old.enqueued_until) + interval '1 minute') <= moment then
             insert into tailcar_stored_schedule (job_type, key, ends_at, version, cron, zone, payload, unset_fields, group_name,
-                                                 changed_at, enqueued_until, next_tick, due_at)
+                                                 changed_at, enqueued_until, utc_offset, next_tick, due_at)
             values (old.job_type, old.key, moment, old.version, old.cron, old.zone, old.payload, old.unset_fields, old.group_name,
-                    old.changed_at, old.enqueued_until, old.next_tick, old.enqueued_until);
+                    old.changed_at, old.enqueued_until, old.utc_offset, old.next_tick, old.enqueued_until);
         end if;
     end if;
 

@@ -7,7 +7,7 @@
 use chrono::{
     DateTime, Duration, DurationRound, MappedLocalTime, NaiveDate, NaiveDateTime, NaiveTime, TimeZone, Utc,
 };
-use chrono_tz::Tz;
+use tailcar::zone::Zone;
 
 use crate::config::Dataset;
 
@@ -31,7 +31,7 @@ pub fn covers(instant: DateTime<Utc>) -> bool {
 #[error("is in a daylight-saving gap: {time} does not exist in {zone}")]
 pub struct InGap {
     pub time: NaiveDateTime,
-    pub zone: Tz,
+    pub zone: Zone,
 }
 
 impl Dataset {
@@ -77,7 +77,7 @@ impl Dataset {
 }
 
 /// The instant of the local time `time` in `zone`, the earlier one if the clocks showed it twice.
-pub fn instant_in(zone: Tz, time: NaiveDateTime) -> Result<DateTime<Utc>, InGap> {
+pub fn instant_in(zone: Zone, time: NaiveDateTime) -> Result<DateTime<Utc>, InGap> {
     match zone.from_local_datetime(&time) {
         MappedLocalTime::Single(instant) | MappedLocalTime::Ambiguous(instant, _) => Ok(instant.to_utc()),
         MappedLocalTime::None => Err(InGap { time, zone }),

@@ -26,8 +26,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use chrono::{TimeDelta, Utc};
-use chrono_tz::Tz;
 use rust_decimal::Decimal;
+use tailcar::zone::Zone;
 use tailcar::{Failure, JobType, Limit};
 
 pub(crate) use self::check::s3_address;
@@ -86,7 +86,7 @@ pub struct Dataset {
     /// The name under which windows and bars are stored.
     pub name: String,
     /// Time zone of the market.
-    pub zone: Tz,
+    pub zone: Zone,
     pub session: Session,
     /// Ordered by symbol, ignoring case. Symbols are unique.
     pub instruments: Vec<Instrument>,

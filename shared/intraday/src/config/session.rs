@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use chrono::{Datelike, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Weekday};
-use chrono_tz::Tz;
+use tailcar::zone::Zone;
 use toml::{Table, Value};
 
 use super::ExtendedHours;
@@ -60,7 +60,7 @@ impl Session {
     }
 
     /// The built-in calendar of the exchange in `zone`, if there is one.
-    pub fn of_zone(zone: Tz) -> Option<Self> {
+    pub fn of_zone(zone: Zone) -> Option<Self> {
         CALENDARS.iter().find_map(|(code, _)| {
             let (table, errors) =
                 (Table::from_iter([("calendar".to_owned(), (*code).into())]), RefCell::default());
@@ -131,7 +131,7 @@ impl Session {
     }
 
     /// Reads `table`, whose own entries amend the calendar that it names. `zone` is the dataset's, if that is valid.
-    pub(super) fn read(mut table: Section, zone: Option<Tz>) -> Self {
+    pub(super) fn read(mut table: Section, zone: Option<Zone>) -> Self {
         let calendar = Self::calendar(&mut table, zone);
         let regular = Hours::read(&mut table, calendar.as_ref().map(|calendar| &calendar.regular));
         let inherits_weekdays = calendar.is_some() && !table.has("weekdays");
@@ -176,14 +176,14 @@ impl Session {
         }
     }
 
-    fn calendar(table: &mut Section, zone: Option<Tz>) -> Option<Self> {
+    fn calendar(table: &mut Section, zone: Option<Zone>) -> Option<Self> {
         let expected = format!("a built-in calendar: {}", CALENDARS.map(|(name, _)| name).join(", "));
         let (code, data) = table.optional("calendar", &expected, |value| {
             let (code, text) = CALENDARS.iter().find(|(name, _)| value.as_str() == Some(name))?;
             Some((code, text.parse().ok()?))
         })?;
         let mut data = table.nested("calendar", data);
-        let own_zone: Tz = data.required("zone", "a time zone", parsed);
+        let own_zone: Zone = data.required("zone", "a time zone", parsed);
         if zone.is_some_and(|zone| zone != own_zone) {
             table.error("calendar", format_args!("requires the dataset's zone to be {own_zone}"));
         }

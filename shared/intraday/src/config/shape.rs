@@ -5,11 +5,11 @@ use std::str::FromStr;
 
 use chrono::TimeDelta;
 use chrono::format::{Item, StrftimeItems};
-use chrono_tz::Tz;
 use encoding_rs::Encoding;
 use rust_decimal::Decimal;
 use serde_json::Value;
 use serde_json_path::JsonPath;
+use tailcar::zone::Zone;
 
 use super::Symbols;
 use super::check::{ZONE, parsed};
@@ -43,7 +43,7 @@ pub struct Shape {
     /// The format of times, as chrono writes it; `None`: any that has one meaning only.
     pub time: Option<String>,
     /// The zone of times without an offset; `None`: the dataset's.
-    pub zone: Option<Tz>,
+    pub zone: Option<Zone>,
     /// `None`: what the numbers of each document show.
     pub decimal: Option<DecimalMark>,
     /// What a price of 1 is worth, for prices in cents.

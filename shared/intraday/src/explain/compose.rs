@@ -5,10 +5,10 @@
 //! never what does.
 
 use chrono::{DateTime, Utc};
-use chrono_tz::Tz;
 use rust_decimal::Decimal;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tailcar::zone::Zone;
 use utoipa::ToSchema;
 
 use super::evidence::{Benchmark, News, TriggerEvidence};
@@ -58,7 +58,7 @@ pub struct Explanation {
 }
 
 impl Explanation {
-    pub fn of(evidence: &TriggerEvidence, zone: Tz, cause: Option<String>) -> Self {
+    pub fn of(evidence: &TriggerEvidence, zone: Zone, cause: Option<String>) -> Self {
         Self {
             is_worded: cause.is_some(),
             verdict: verdict(evidence),
@@ -81,7 +81,7 @@ pub fn verdict(evidence: &TriggerEvidence) -> ExplanationVerdict {
 
 /// The explanation for people. Times are in `zone`, evidence is cited as `[number]`. `cause` is the model's sentences
 /// about what may explain the move; without them a fixed one is used.
-pub fn text(evidence: &TriggerEvidence, zone: Tz, cause: Option<String>) -> String {
+pub fn text(evidence: &TriggerEvidence, zone: Zone, cause: Option<String>) -> String {
     let TriggerEvidence { prices, news, .. } = evidence;
     let mut lines = vec![what_happened(evidence, zone)];
     lines.extend(
@@ -108,7 +108,7 @@ pub fn text(evidence: &TriggerEvidence, zone: Tz, cause: Option<String>) -> Stri
 }
 
 /// As in "fell 2 % within 30 minutes".
-pub(super) fn movement(TriggerEvidence { subject, prices, .. }: &TriggerEvidence, zone: Tz) -> String {
+pub(super) fn movement(TriggerEvidence { subject, prices, .. }: &TriggerEvidence, zone: Zone) -> String {
     let (key, from, to) = (&subject.key, &prices.reference, &prices.crossing);
     let date = from.at.with_timezone(&zone).date_naive();
     let close = if prices.misses_close { "last price" } else { "close" };
@@ -129,7 +129,7 @@ pub(super) fn movement(TriggerEvidence { subject, prices, .. }: &TriggerEvidence
     format!("{} {} {against}", verb(key.direction), percent(prices.change.abs()))
 }
 
-fn what_happened(evidence: &TriggerEvidence, zone: Tz) -> String {
+fn what_happened(evidence: &TriggerEvidence, zone: Zone) -> String {
     let (key, from, to) = (&evidence.subject.key, &evidence.prices.reference, &evidence.prices.crossing);
     let [start, end] = [from, to].map(|price| {
         let time = clock(price.at, zone);
@@ -183,7 +183,7 @@ fn judgement(evidence: &TriggerEvidence) -> String {
     }
 }
 
-fn citation(news: &News, number: usize, zone: Tz) -> String {
+fn citation(news: &News, number: usize, zone: Zone) -> String {
     let kind = match (news.basis, news.role) {
         (Some(basis), _) => basis.label(&news.event_kind),
         (None, Role::Cause) if news.matched.is_empty() => "the model's choice".to_owned(),
@@ -280,7 +280,7 @@ pub(super) fn signed(share: Decimal) -> String {
     format!("{sign}{}", percent(share.abs()))
 }
 
-pub(super) fn clock(at: DateTime<Utc>, zone: Tz) -> String {
+pub(super) fn clock(at: DateTime<Utc>, zone: Zone) -> String {
     at.with_timezone(&zone).format("%H:%M %Z").to_string()
 }
 

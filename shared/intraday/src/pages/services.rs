@@ -1,15 +1,15 @@
 //! Tells readers that the language model or the webhook fails. Otherwise they would take the rules' causes for the model's
 //! choice, or a silent chat for a quiet day.
 
-use chrono_tz::Tz;
 use maud::{Markup, html};
 use sqlx::PgPool;
 use tailcar::fault::FaultPoint;
+use tailcar::zone::Zone;
 
 use crate::config::Config;
 use crate::explain::notify::WEBHOOK;
 
-pub(super) async fn warnings(db: &PgPool, config: &Config, zone: Tz) -> Result<Markup, sqlx::Error> {
+pub(super) async fn warnings(db: &PgPool, config: &Config, zone: Zone) -> Result<Markup, sqlx::Error> {
     let mut warnings = Vec::new();
     if let Some(model) = &config.model {
         let what =
@@ -23,7 +23,7 @@ pub(super) async fn warnings(db: &PgPool, config: &Config, zone: Tz) -> Result<M
     Ok(html! { @for warning in warnings { (warning) } })
 }
 
-async fn warning(db: &PgPool, service: &str, what: &Markup, zone: Tz) -> Result<Markup, sqlx::Error> {
+async fn warning(db: &PgPool, service: &str, what: &Markup, zone: Zone) -> Result<Markup, sqlx::Error> {
     let last = sqlx::query!(
         r#"
         -- pages::services::warning

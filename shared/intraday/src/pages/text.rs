@@ -1,13 +1,13 @@
 //! Numbers and times as the pages write them.
 
 use chrono::{DateTime, Utc};
-use chrono_tz::Tz;
 use maud::{Markup, html};
 use rust_decimal::Decimal;
+use tailcar::zone::Zone;
 
 use crate::explain::compose::rounded;
 
-pub fn clock(at: DateTime<Utc>, zone: Tz) -> String {
+pub fn clock(at: DateTime<Utc>, zone: Zone) -> String {
     at.with_timezone(&zone).format("%H:%M").to_string()
 }
 

@@ -9,6 +9,7 @@
 mod progress;
 mod schedule;
 pub mod stored;
+mod wall_clock;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,7 +17,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use chrono::{DateTime, FixedOffset, TimeDelta, Utc};
 use sqlx::PgPool;
 
-use self::progress::Progress;
+use self::progress::{Offsets, Progress};
 use self::schedule::Catching;
 pub(crate) use self::schedule::OLDER_TICKS;
 pub use self::schedule::Schedule;
@@ -198,7 +199,13 @@ async fn enqueue_type(
         }
     }
     let until = reached.max(progress.start());
-    if db.run(async |db| progress.advance(db, until, &expressions, &jobs, skipped).await).await? > 0 {
+    let offset_of = |Periodic { schedule, .. }: &Periodic| {
+        let reached = reached.max(progress.start_of(schedule));
+        (schedule.as_str().to_owned(), wall_clock::offset_to_record(schedule, until, reached))
+    };
+    let offsets: Offsets = schedules.iter().map(offset_of).collect();
+    if db.run(async |db| progress.advance(db, until, &expressions, &offsets, &jobs, skipped).await).await? > 0
+    {
         crate::wake().await;
     }
     outcome

@@ -1,10 +1,14 @@
 //! Reads and advances a job type's row in `tailcar_schedule`, which says up to what time the jobs of the type's cron schedules
 //! have been enqueued.
 
+use std::collections::BTreeMap;
+
 use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgConnection;
+use sqlx::types::Json;
 
 use super::schedule::{Schedule, resume_from};
+use super::wall_clock;
 use crate::fault::FaultPoint;
 use crate::job::write;
 use crate::{Error, JobRequest};
@@ -12,10 +16,14 @@ use crate::{Error, JobRequest};
 /// The longest that a schedule stands still between two releases, while the hold of the first runs out.
 const HANDOVER: TimeDelta = TimeDelta::minutes(2);
 
+/// The UTC offset of each schedule, by its expression. See [`wall_clock`].
+pub(super) type Offsets = BTreeMap<String, i64>;
+
 pub(super) struct Progress {
     job_type: String,
     enqueued_until: DateTime<Utc>,
     expressions: Vec<String>,
+    utc_offsets: Option<Json<Offsets>>,
     pub now: DateTime<Utc>,
 }
 
@@ -31,10 +39,10 @@ impl Progress {
             Self,
             r#"
             -- periodic::progress
-            insert into tailcar_outbox.tailcar_schedule as known (job_type, enqueued_until, expressions)
-            values ($1, now(), $2)
+            insert into tailcar_outbox.tailcar_schedule as known (job_type, enqueued_until, expressions, utc_offsets)
+            values ($1, now(), $2, '{}')
                 on conflict (job_type) do update set enqueued_until = known.enqueued_until
-            returning job_type, enqueued_until, expressions, now() as "now!"
+            returning job_type, enqueued_until, expressions, utc_offsets as "utc_offsets?: Json<Offsets>", now() as "now!"
             "#,
             job_type,
             expressions as &[&str],
@@ -54,11 +62,17 @@ impl Progress {
         resume_from(self.enqueued_until, self.now)
     }
 
-    /// Returns the time from which the jobs of `schedule` have to be enqueued. That is `start`, except that a new or changed
-    /// schedule does not catch up on an outage, and starts now after one.
+    /// Returns the time from which the jobs of `schedule` have to be enqueued. That is `start`, unless the rules of its time
+    /// zone have changed. A new or changed schedule does not catch up on an outage, and starts now after one.
     pub(super) fn start_of(&self, schedule: &Schedule) -> DateTime<Utc> {
-        let is_known = self.expressions.iter().any(|text| text == schedule.as_str());
-        if is_known || self.start() > self.now - HANDOVER { self.start() } else { self.now }
+        if self.expressions.iter().all(|text| text != schedule.as_str()) {
+            return if self.start() > self.now - HANDOVER { self.start() } else { self.now };
+        }
+        let utc_offset = match &self.utc_offsets {
+            Some(Json(offsets)) => offsets.get(schedule.as_str()).copied(),
+            None => wall_clock::unrecorded_offset(schedule, self.enqueued_until),
+        };
+        wall_clock::start(schedule, self.enqueued_until, utc_offset, self.now)
     }
 
     /// Enqueues `jobs`, and records in the same statement that the type's schedules are enqueued up to `until`. Returns how many
@@ -71,6 +85,7 @@ impl Progress {
         db: &mut PgConnection,
         until: DateTime<Utc>,
         expressions: &[&str],
+        utc_offsets: &Offsets,
         jobs: &[JobRequest],
         skipped_tick: Option<DateTime<Utc>>,
     ) -> Result<i64, Error> {
@@ -80,7 +95,7 @@ impl Progress {
             -- periodic::advance
             with moved as (
                 update tailcar_outbox.tailcar_schedule
-                   set enqueued_until = $3, expressions = $5, skipped_tick = coalesce($6, skipped_tick),
+                   set enqueued_until = $3, expressions = $5, utc_offsets = $7, skipped_tick = coalesce($6, skipped_tick),
                        skipped_at = case when $6 is null then skipped_at else now() end
                  where job_type = $1 and enqueued_until = $2
                 returning $4::text::json as jobs
@@ -93,6 +108,7 @@ impl Progress {
             write::json(&rows)?,
             expressions as &[&str],
             skipped_tick,
+            Json(utc_offsets) as _,
         )
         .fetch_one(db)
         .fault_point("periodic::advance")

@@ -4,9 +4,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use chrono::{DateTime, FixedOffset, SubsecRound, TimeDelta, Utc};
-use chrono_tz::Tz;
 use croner::Cron;
 use croner::parser::{CronParser, FixedTimeRule, Year};
+
+use crate::zone::Zone;
 
 /// After an outage, each missed time at which a schedule was due still gets its own job if it is at most this long ago.
 pub(super) const CATCH_UP: TimeDelta = TimeDelta::hours(1);
@@ -50,7 +51,7 @@ pub(super) struct DueTicks {
 #[derive(Clone, Debug)]
 pub struct Schedule {
     cron: Cron,
-    zone: Tz,
+    zone: Zone,
     /// The expression in normalised form: it always names its time zone, and its fields are separated by single spaces.
     text: String,
 }
@@ -74,9 +75,7 @@ impl Schedule {
     }
 
     fn new(fields: &[&str], zone: &str) -> Result<Self, String> {
-        let zone = zone
-            .parse()
-            .map_err(|_| format!("{zone:?} is not a valid time zone: use a name such as Europe/Berlin"))?;
+        let zone = zone.parse::<Zone>().map_err(|error| error.to_string())?;
         check_steps(fields)?;
         let cron = parse(fields).map_err(|error| locate(fields).unwrap_or(error))?;
         cron.find_next_occurrence(&Utc::now(), false).map_err(|_| "no date matches it")?;
@@ -87,11 +86,19 @@ impl Schedule {
         &self.text
     }
 
+    pub(super) fn zone(&self) -> Zone {
+        self.zone
+    }
+
+    pub(super) fn is_due_in_every_hour(&self) -> bool {
+        (0..24).all(|hour| matches!(self.cron.pattern.hour_match(hour), Ok(true)))
+    }
+
     pub fn next_after(&self, time: DateTime<Utc>) -> Option<DateTime<Utc>> {
         self.next_in_zone(time).map(|tick| tick.to_utc())
     }
 
-    pub(super) fn next_in_zone(&self, after: DateTime<Utc>) -> Option<DateTime<Tz>> {
+    pub(super) fn next_in_zone(&self, after: DateTime<Utc>) -> Option<DateTime<Zone>> {
         self.cron.iter_after(after.trunc_subsecs(0).with_timezone(&self.zone)).next()
     }
 
@@ -132,7 +139,7 @@ impl Schedule {
         now: DateTime<Utc>,
         until: DateTime<Utc>,
         older: usize,
-    ) -> Vec<DateTime<Tz>> {
+    ) -> Vec<DateTime<Zone>> {
         let mut start = after.max(until.min(now - CATCH_UP));
         for _ in 0..if start > after { older } else { 0 } {
             let Some(missed) = self.last_until(start).filter(|tick| *tick > after) else { break };
@@ -213,6 +220,27 @@ mod tests {
             for start in [spring, autumn] {
                 assert_eq!(day("CRON_TZ=Europe/Berlin */15 * * * *", start, seed).len(), 96, "{seed}");
             }
+        }
+    }
+
+    #[test]
+    fn ticks_keep_their_wall_clock_time_or_their_interval_when_the_clocks_change() {
+        for (text, after, expected) in [
+            ("CRON_TZ=Europe/London 0 18 * * *", "2025-03-29T18:00:00Z", ["03-30 17:00", "03-31 17:00"]),
+            ("CRON_TZ=America/New_York 0 0 * * *", "2024-11-03T04:00:00Z", ["11-04 05:00", "11-05 05:00"]),
+            ("CRON_TZ=America/Santiago 0 0 * * *", "2025-09-06T04:00:00Z", ["09-07 04:00", "09-08 03:00"]),
+            (
+                "CRON_TZ=Australia/Melbourne */30 * * * *",
+                "2024-04-06T15:30:00Z",
+                ["04-06 16:00", "04-06 16:30"],
+            ),
+            ("CRON_TZ=America/Los_Angeles * * * * *", "2025-11-02T09:27:00Z", ["11-02 09:28", "11-02 09:29"]),
+            ("30 1 * * *", "2022-10-29T23:50:00Z", ["10-30 01:30", "10-31 01:30"]),
+        ] {
+            let schedule = Schedule::from_str(text).unwrap();
+            let first = schedule.next_after(after.parse().unwrap()).unwrap();
+            let ticks = [first, schedule.next_after(first).unwrap()];
+            assert_eq!(ticks.map(|tick| tick.format("%m-%d %R").to_string()), expected, "{text}");
         }
     }
 

@@ -11,11 +11,13 @@ use serde::Serialize;
 use sqlx::{Connection, PgConnection, PgPool};
 
 use super::schedule::{CATCH_UP, Catching, Schedule, resume_from};
+use super::wall_clock;
 use crate::Error;
 use crate::database::bounded_pool::BoundedPool;
 use crate::fault::FaultPoint;
 use crate::job::write::json;
 use crate::process::time_left::TimeLeft;
+use crate::zone::rules_version;
 
 /// How many schedules are read at a time.
 const BATCH: u16 = 500;
@@ -51,7 +53,7 @@ pub(crate) async fn enqueue_on(db: &BoundedPool, ahead: TimeDelta, time: TimeLef
     }
 }
 
-/// A version of a schedule that is due.
+/// A version of a schedule that is due, or that was last evaluated with older time zone rules.
 struct Due {
     job_type: String,
     key: String,
@@ -59,6 +61,9 @@ struct Due {
     /// When an edit or a removal has ended this version.
     ends_at: Option<DateTime<Utc>>,
     enqueued_until: DateTime<Utc>,
+    utc_offset: Option<i64>,
+    /// Whether a host has computed ticks for this version. Until then, `enqueued_until` stands for no wall-clock time.
+    is_evaluated: bool,
     cron: String,
     zone: String,
     payload_bytes: i32,
@@ -75,6 +80,7 @@ struct Row<'a> {
     version: i64,
     ends_at: Option<DateTime<Utc>>,
     enqueued_until: DateTime<Utc>,
+    utc_offset: Option<i64>,
 }
 
 /// An element of the argument of `tailcar_advance_schedules`.
@@ -84,6 +90,8 @@ struct Step<'a> {
     row: Row<'a>,
     ticks: Vec<DateTime<Utc>>,
     until: DateTime<Utc>,
+    until_offset: i64,
+    zone_rules: &'static str,
     next_tick: DateTime<Utc>,
     skipped_tick: Option<DateTime<Utc>>,
     #[serde(skip)]
@@ -99,8 +107,8 @@ struct Failure<'a> {
 
 impl Due {
     fn row(&self) -> Row<'_> {
-        let Self { ref job_type, ref key, version, ends_at, enqueued_until, .. } = *self;
-        Row { job_type, key, version, ends_at, enqueued_until }
+        let Self { ref job_type, ref key, version, ends_at, enqueued_until, utc_offset, .. } = *self;
+        Row { job_type, key, version, ends_at, enqueued_until, utc_offset }
     }
 
     fn step(&self, ahead: TimeDelta) -> Result<Step<'_>, String> {
@@ -108,8 +116,15 @@ impl Due {
             return Err(format!("no worker or stack has declared the job type {:?}", self.job_type));
         }
         let schedule = Schedule::in_zone(&self.cron, &self.zone)?;
-        let start = resume_from(self.enqueued_until, self.now);
-        let until = start.max(self.now + ahead).min(self.ends_at.unwrap_or(DateTime::<Utc>::MAX_UTC));
+        let utc_offset = self
+            .utc_offset
+            .or_else(|| wall_clock::unrecorded_offset(&schedule, self.enqueued_until))
+            .filter(|_| self.is_evaluated);
+        let start = wall_clock::start(&schedule, self.enqueued_until, utc_offset, self.now);
+        let until = resume_from(self.enqueued_until, self.now)
+            .max(self.now + ahead)
+            .min(self.ends_at.unwrap_or(DateTime::<Utc>::MAX_UTC));
+        let reached = start.max(until);
         let max_age = self.max_age_seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
         // There may be very many schedules, so an outage leaves each only one tick from before the last hour.
         let due = schedule.due(start, self.now, until, Catching { older_ticks: 1, max_age });
@@ -118,7 +133,9 @@ impl Due {
             bytes: due.ticks.len() * (JOB_BYTES + self.payload_bytes.unsigned_abs() as usize),
             ticks: due.ticks.iter().map(DateTime::to_utc).collect(),
             until,
-            next_tick: schedule.next_after(until).ok_or("no further date matches it")?,
+            until_offset: wall_clock::offset_to_record(&schedule, until, reached),
+            zone_rules: rules_version(),
+            next_tick: schedule.next_after(reached).ok_or("no further date matches it")?,
             skipped_tick: due.skipped,
         })
     }
@@ -170,12 +187,13 @@ async fn read(db: &mut PgConnection, ahead: TimeDelta) -> Result<Vec<Due>, Error
         -- stored::due
         select job_type as "job_type!", key as "key!", version as "version!", ends_at, enqueued_until as "enqueued_until!",
                cron as "cron!", zone as "zone!", payload_bytes as "payload_bytes!", is_declared as "is_declared!", max_age_seconds,
-               now() as "now!"
-          from tailcar_outbox.tailcar_due_schedules($1, $2, $3)
+               utc_offset, is_evaluated as "is_evaluated!", now() as "now!"
+          from tailcar_outbox.tailcar_due_schedules($1, $2, $3, $4)
         "#,
         ahead as TimeDelta,
         CATCH_UP as TimeDelta,
         i32::from(BATCH),
+        rules_version(),
     );
     Ok(due.fetch_all(db).fault_point("stored::due").await?)
 }

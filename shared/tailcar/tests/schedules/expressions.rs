@@ -4,6 +4,7 @@ use std::assert_matches;
 
 use fastrand::Rng;
 use tailcar::periodic::Schedule;
+use tailcar::zone::Zone;
 
 use super::fixtures::*;
 
@@ -57,8 +58,9 @@ async fn evaluator_reads_each_expression_that_sql_accepts_and_finds_its_next_tic
 
     let accepted: Vec<_> = expressions.iter().zip(&errors).filter(|(_, error)| error.is_none()).collect();
     assert!((CASES / 5..CASES * 4 / 5).contains(&accepted.len()), "{} were accepted", accepted.len());
+    let zones: Vec<_> = Zone::all().collect();
     for (cron, _) in accepted {
-        let zone = random.choice(chrono_tz::TZ_VARIANTS).unwrap().name();
+        let zone = random.choice(&zones).unwrap().name();
         let next = Schedule::in_zone(cron, zone).map(|schedule| schedule.next_after(Utc::now()));
         assert_matches!(next, Ok(Some(_)), "{cron} in {zone} with SEED={seed}: {next:?}");
     }
@@ -66,8 +68,7 @@ async fn evaluator_reads_each_expression_that_sql_accepts_and_finds_its_next_tic
 
 #[testkit::test(OwnSchema)]
 async fn sql_and_the_evaluator_know_the_same_time_zones(db: PgPool) {
-    let mut known = chrono_tz::TZ_VARIANTS.map(chrono_tz::Tz::name);
-    known.sort_unstable();
+    let known: Vec<_> = Zone::all().map(Zone::name).collect();
 
     assert_eq!(texts(&db, "select unnest(tailcar_zones())").await, known);
 }

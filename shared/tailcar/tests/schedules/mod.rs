@@ -6,6 +6,7 @@ mod failing;
 mod fixtures;
 mod racing;
 mod ticks;
+mod zone_rules;
 
 mod needs_session {
     mod permissions;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use chrono::{DateTime, Datelike, NaiveTime, Utc};
-use chrono_tz::Tz;
+use tailcar::zone::Zone;
 use toml::Value;
 
 use super::settings::Source;
@@ -23,12 +23,12 @@ const SLOW_AND_UNRELIABLE: &str = "[extraction]\nrehearsal_delay_ms = 500\nrehea
 /// in headlines.
 pub fn render(
     dataset: &str,
-    zone: Tz,
+    zone: Zone,
     windows: &[DateTime<Utc>],
     sources: &[Source],
     instruments: &[(String, Vec<String>)],
 ) -> String {
-    let local: Vec<DateTime<Tz>> = windows.iter().map(|window| window.with_timezone(&zone)).collect();
+    let local: Vec<DateTime<Zone>> = windows.iter().map(|window| window.with_timezone(&zone)).collect();
     let time = |time: Option<NaiveTime>| quoted(&time.unwrap_or_default().format("%H:%M").to_string());
     let weekdays: BTreeSet<u8> = local.iter().map(|window| window.weekday() as u8).collect();
     let weekdays: Vec<String> = weekdays
@@ -93,7 +93,7 @@ mod tests {
     #[test]
     fn rules_are_those_of_the_shipped_configuration() {
         let sources = Source::plain("input".as_ref());
-        let own = render("demo", Tz::UTC, &[DateTime::UNIX_EPOCH], &sources, &[("A".to_owned(), vec![])]);
+        let own = render("demo", Zone::utc(), &[DateTime::UNIX_EPOCH], &sources, &[("A".to_owned(), vec![])]);
         let [own, shipped] = [&own, BUNDLED].map(|text| Config::load(text).unwrap().datasets.remove(0));
         assert_eq!((own.thresholds, own.triggers), (shipped.thresholds, shipped.triggers));
     }

@@ -6,14 +6,14 @@
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, Utc};
-use chrono_tz::Tz;
 use intraday::config::{Config, Dataset, Session, location::BUNDLED};
 use intraday::input::bars::{Bars, parse};
 use intraday::input::error::Origin;
 use intraday::input::records::Shape;
 use intraday::price::triggers::{Close, Closes, TriggerKey, scan};
+use tailcar::zone::Zone;
 
-use crate::generate::{Scenario, ZONE};
+use crate::generate::{Scenario, new_york};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expected {
@@ -23,7 +23,7 @@ pub struct Expected {
 
 impl Expected {
     /// The bars in `windows`, and the triggers that follow from them with the shipped rules.
-    pub fn of(bars: &Bars, windows: &[DateTime<Utc>], zone: Tz) -> Self {
+    pub fn of(bars: &Bars, windows: &[DateTime<Utc>], zone: Zone) -> Self {
         let windows: BTreeSet<&DateTime<Utc>> = windows.iter().collect();
         let mut expected = Self::default();
         let mut closes = Closes::new();
@@ -43,11 +43,11 @@ impl Expected {
 /// Reads the bars of a generated session.
 pub fn bars_of(scenario: &Scenario) -> Bars {
     let origin = Origin::new("bars", "bars.csv");
-    parse(scenario.bars().as_bytes(), &origin, &any_dataset(ZONE), &Shape::default(), |_| true).bars
+    parse(scenario.bars().as_bytes(), &origin, &any_dataset(new_york()), &Shape::default(), |_| true).bars
 }
 
 /// A dataset that trades at any time, to read files whose sessions are not known yet.
-pub fn any_dataset(zone: Tz) -> Dataset {
+pub fn any_dataset(zone: Zone) -> Dataset {
     Dataset {
         name: super::PREFIX.to_owned(),
         zone,
@@ -71,7 +71,7 @@ mod tests {
             let scenario = Scenario::new(seed);
             let windows: Vec<DateTime<Utc>> = (0..MINUTES).map(Scenario::instant).collect();
 
-            let expected = Expected::of(&bars_of(&scenario), &windows, ZONE);
+            let expected = Expected::of(&bars_of(&scenario), &windows, new_york());
 
             let shocks = scenario.shocks();
             for shock in shocks {

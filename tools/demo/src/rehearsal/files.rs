@@ -6,20 +6,20 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, NaiveDate, TimeDelta, Utc};
-use chrono_tz::Tz;
 use intraday::collect::LOOK_BACK;
 use intraday::config::{Config, Instrument};
 use intraday::input::bars::Bars;
 use intraday::input::detect::COMPANIES;
 use intraday::pages::text::counted;
 use tailcar::job::identity::sha256_hex;
+use tailcar::zone::Zone;
 
 use super::expected::Expected;
 use super::inventory::Inventory;
 use super::settings::Settings;
 use super::{Rehearsal, configuration, hours};
 use crate::arguments::Arguments;
-use crate::generate::ZONE;
+use crate::generate::new_york;
 use crate::state::PREFIX;
 
 #[derive(Debug, thiserror::Error)]
@@ -47,7 +47,7 @@ pub enum Error {
 /// The latest trading days in `data`, limited by `arguments`. The collector reads the files below `copies`.
 pub fn rehearsal(data: &Path, copies: &Path, arguments: &Arguments) -> Result<Rehearsal, Error> {
     let Arguments { sessions, minutes, .. } = *arguments;
-    let zone = arguments.zone.unwrap_or(ZONE);
+    let zone = arguments.zone.unwrap_or_else(new_york);
     let (unread, uncopied) =
         (|err| Error::Read(data.to_owned(), err), |err| Error::Copy(copies.to_owned(), err));
     let data = std::fs::canonicalize(data).map_err(unread)?;
@@ -124,7 +124,7 @@ pub fn rehearsal(data: &Path, copies: &Path, arguments: &Arguments) -> Result<Re
 }
 
 /// Says how many bars are outside the regular session.
-fn left_out(bars: &Bars, is_regular: impl Fn(&DateTime<Utc>) -> bool, zone: Tz) -> String {
+fn left_out(bars: &Bars, is_regular: impl Fn(&DateTime<Utc>) -> bool, zone: Zone) -> String {
     let all: usize = bars.values().map(BTreeMap::len).sum();
     let outside: usize = bars.iter().filter(|(at, _)| !is_regular(at)).map(|(_, minute)| minute.len()).sum();
     format!(
@@ -145,7 +145,7 @@ fn outside_sessions(config: &str, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
 
 /// What was chosen, to be printed.
 fn plan(
-    zone: Tz,
+    zone: Zone,
     days: &BTreeSet<NaiveDate>,
     chosen: &[NaiveDate],
     windows: &[DateTime<Utc>],
@@ -188,7 +188,7 @@ fn dataset_name(data: &Path, arguments: &Arguments) -> String {
     let plain: String =
         stem.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(40).collect();
     let Arguments { zone, sessions, minutes, names, .. } = arguments;
-    let zone = zone.unwrap_or(ZONE);
+    let zone = zone.unwrap_or_else(new_york);
     // News are read once, so other names need another dataset.
     let names = names
         .iter()

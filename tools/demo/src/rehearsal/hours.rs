@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use chrono::{DateTime, NaiveDate, NaiveTime, TimeDelta, Timelike, Utc};
-use chrono_tz::Tz;
 use intraday::collect::LOOK_BACK;
 use intraday::config::Session;
 use intraday::explain::relevance::CLOSED_MAX;
 use intraday::input::bars::Bars;
+use tailcar::zone::Zone;
 
 /// The exchanges with a calendar trade only in these hours of the day, extended hours included.
 const TRADING_HOURS: RangeInclusive<u32> = 4..=20;
@@ -20,7 +20,7 @@ const LAST_MINUTES: [(u32, u32); 4] = [(15, 59), (16, 0), (19, 59), (20, 0)];
 /// be left out, or the evening's last price would pass for the close.
 ///
 /// Coins and foreign shares do not fit, since they trade at night or on days off. A bar of the closing auction is no extended hour.
-pub fn regular_session(bars: &Bars, zone: Tz) -> Option<Session> {
+pub fn regular_session(bars: &Bars, zone: Zone) -> Option<Session> {
     let session = Session::of_zone(zone)?;
     let times = || bars.keys().map(|at| at.with_timezone(&zone).naive_local());
     let trades = |at| session.date_at(at).is_some();
@@ -32,7 +32,7 @@ pub fn regular_session(bars: &Bars, zone: Tz) -> Option<Session> {
 }
 
 /// Whether `bars`, on the clock of `zone`, have exactly the hours of New York's exchange.
-pub fn are_of_new_york(bars: &Bars, zone: Tz) -> bool {
+pub fn are_of_new_york(bars: &Bars, zone: Zone) -> bool {
     let times: BTreeSet<_> =
         bars.keys().map(|at| at.with_timezone(&zone)).map(|at| (at.hour(), at.minute())).collect();
     // Hong Kong has the same open and close.
@@ -43,7 +43,7 @@ pub fn are_of_new_york(bars: &Bars, zone: Tz) -> bool {
 }
 
 /// Returns the local dates of `traded`. Here and below, those are the sorted minutes that have a bar.
-pub fn days(traded: &[DateTime<Utc>], zone: Tz) -> BTreeSet<NaiveDate> {
+pub fn days(traded: &[DateTime<Utc>], zone: Zone) -> BTreeSet<NaiveDate> {
     traded.iter().map(|start| start.with_timezone(&zone).date_naive()).collect()
 }
 
@@ -51,7 +51,7 @@ pub fn days(traded: &[DateTime<Utc>], zone: Tz) -> BTreeSet<NaiveDate> {
 pub fn windows(
     traded: &[DateTime<Utc>],
     days: &[NaiveDate],
-    zone: Tz,
+    zone: Zone,
     minutes: Option<usize>,
 ) -> Vec<DateTime<Utc>> {
     let local = traded.iter().map(|start| start.with_timezone(&zone).naive_local());
@@ -67,7 +67,7 @@ pub fn windows(
 }
 
 /// The minutes at which the collector must run before `open`, oldest first, to get each symbol's last bar of the earlier days.
-pub fn closes(bars: &Bars, traded: &[DateTime<Utc>], open: DateTime<Utc>, zone: Tz) -> Vec<DateTime<Utc>> {
+pub fn closes(bars: &Bars, traded: &[DateTime<Utc>], open: DateTime<Utc>, zone: Zone) -> Vec<DateTime<Utc>> {
     let date = |at: &DateTime<Utc>| at.with_timezone(&zone).date_naive();
     let mut waiting: BTreeSet<_> = bars.range(open..).flat_map(|(_, minute)| minute.keys()).collect();
     let mut runs = Vec::<DateTime<Utc>>::new();
@@ -84,7 +84,7 @@ pub fn closes(bars: &Bars, traded: &[DateTime<Utc>], open: DateTime<Utc>, zone: 
 }
 
 /// The minutes that the collector takes when it runs at each of `closes`.
-pub fn lead_in(closes: &[DateTime<Utc>], open: DateTime<Utc>, zone: Tz) -> Vec<DateTime<Utc>> {
+pub fn lead_in(closes: &[DateTime<Utc>], open: DateTime<Utc>, zone: Zone) -> Vec<DateTime<Utc>> {
     let local = |at: &DateTime<Utc>| at.with_timezone(&zone).naive_local();
     // A session has the same hours on every day.
     let first = closes.iter().chain([&open]).map(|at| local(at).time()).min();

@@ -5,7 +5,6 @@ use std::io;
 use std::path::Path;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use chrono_tz::Tz;
 use intraday::config::{Dataset, InputSource};
 use intraday::input::bars::{self, Bars, FoundBars};
 use intraday::input::detect::{self, COMPANIES};
@@ -15,6 +14,7 @@ use intraday::input::printable::printable;
 use intraday::input::sources::{FileKind, files_below, may_have_data};
 use intraday::input::text::{decode, end_last_line, unpacked};
 use intraday::pages::text::counted;
+use tailcar::zone::Zone;
 
 use super::settings::{BYTES_MAX, Settings, Source};
 
@@ -27,7 +27,7 @@ const REMEDY: &str = "Entries such as `fields` or `time` go under [bars] or [new
 
 pub struct Inventory<'s> {
     files: Vec<File<'s>>,
-    zone: Tz,
+    zone: Zone,
 }
 
 #[derive(Default)]
@@ -194,7 +194,7 @@ impl<'s> File<'s> {
         self.source.is_some_and(|own| own.folder == source.folder)
     }
 
-    fn summary(&self, zone: Tz) -> String {
+    fn summary(&self, zone: Zone) -> String {
         let Content { bars, items, .. } = &self.content;
         let span = self.content.span().map(|span| span.map(|at| at.with_timezone(&zone).format("%F %R")));
         let span = span.map_or_default(|[first, last]| format!(", {first} to {last}"));

@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use chrono::DateTime;
-use chrono_tz::Tz;
 use intraday::config::location::BUNDLED;
 use intraday::config::{Config, Dataset, InputSource, Instrument};
 use intraday::input::detect::COMPANIES;
 use intraday::input::listing;
 use intraday::input::sources::FileKind;
 use intraday::input::text::{decode, unpacked};
+use tailcar::zone::Zone;
 use toml::{Table, Value};
 
 use super::configuration;
@@ -64,7 +64,7 @@ pub struct Settings {
 
 impl Settings {
     /// Reads `given`, and the list of companies in `data`. The sources will read the folders below `copies`.
-    pub fn read(data: &Path, given: Option<&Path>, copies: &Path, zone: Tz) -> Result<Self, Error> {
+    pub fn read(data: &Path, given: Option<&Path>, copies: &Path, zone: Zone) -> Result<Self, Error> {
         let (mut sources, mut instruments) = (Source::plain(copies).to_vec(), Vec::new());
         let mut warnings = Vec::new();
         let listed = Some(data.join(COMPANIES)).filter(|file| file.is_file());
@@ -153,7 +153,7 @@ fn formats(text: &str, data: &Path) -> Vec<(FileKind, Table)> {
 }
 
 /// Has the collector's own reader check `sources`, in a dataset whose session and company do not matter.
-fn checked(sources: &[Source], zone: Tz) -> Result<Dataset, String> {
+fn checked(sources: &[Source], zone: Zone) -> Result<Dataset, String> {
     let text = configuration::render(
         PREFIX,
         zone,

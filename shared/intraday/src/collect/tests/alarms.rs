@@ -129,7 +129,8 @@ async fn bars_that_were_read_in_the_wrong_zone_are_right_after_setting_it_and_a_
     let mut bench = CollectorBench::new(&db);
     bench.collector.config.datasets[0].instruments.truncate(1);
     let row = |minute| {
-        let time = start(minute).with_timezone(&chrono_tz::America::Chicago).format("%F %R");
+        let time =
+            start(minute).with_timezone(&tailcar::zone::Zone::named("America/Chicago")).format("%F %R");
         format!("{time},AAPL,1,999,1,{},1\n", 100 + minute)
     };
     bench.bars.write("a.csv", &format!("t,symbol,o,h,l,c,v\n{}", (0..62).map(row).collect::<String>()));
@@ -140,7 +141,8 @@ async fn bars_that_were_read_in_the_wrong_zone_are_right_after_setting_it_and_a_
     bench.at("13:31:00").await;
     assert_alarm(&bench.at("14:31:00").await, "is stale", "`zone`");
 
-    bench.collector.config.datasets[0].bars[0].shape.zone = Some(chrono_tz::America::Chicago);
+    bench.collector.config.datasets[0].bars[0].shape.zone =
+        Some(tailcar::zone::Zone::named("America/Chicago"));
 
     assert_no_alarm(&bench.at("14:32:00").await);
     assert_eq!(first_close().await, 160, "the schedule corrects only the last hour");

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use chrono::DateTime;
-use chrono_tz::Tz;
+use tailcar::zone::Zone;
 
 use crate::input::printable::printable;
 use crate::model::prompt::HEADLINES_BYTES_MAX;
@@ -12,7 +12,7 @@ use crate::model::prompt::HEADLINES_BYTES_MAX;
 const FRAME_BYTES: usize = "120 09:30 \n".len();
 
 /// Numbers `headlines`, which are sorted by time, from 1. If they are too long together, the longest lose their ends.
-pub(super) fn lines(headlines: &[(DateTime<Tz>, String)]) -> String {
+pub(super) fn lines(headlines: &[(DateTime<Zone>, String)]) -> String {
     let bytes =
         |most: usize| headlines.iter().map(|(_, title)| FRAME_BYTES + title.len().min(most)).sum::<usize>();
     let longest = headlines.iter().map(|(_, title)| title.len()).max().unwrap_or_default();
@@ -38,7 +38,7 @@ mod tests {
     use crate::explain::trigger::fixture::at;
 
     fn listed(headlines: impl IntoIterator<Item = (i64, String)>) -> String {
-        let local = |(minute, title)| (at(minute).with_timezone(&Tz::America__New_York), title);
+        let local = |(minute, title)| (at(minute).with_timezone(&Zone::named("America/New_York")), title);
         lines(&headlines.into_iter().map(local).collect::<Vec<_>>())
     }
 

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::{DateTime, TimeDelta, Utc};
-use chrono_tz::Tz;
 use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sqlx::PgConnection;
 use tailcar::job::identity::sha256_hex;
+use tailcar::zone::Zone;
 
 use super::listing;
 use super::rows::{self, Item};
@@ -41,7 +41,7 @@ const FEED_DELAY: TimeDelta = TimeDelta::minutes(10);
 pub(super) struct Question {
     /// The move and the headlines, in the form of which stored answers have the digest.
     input: Value,
-    zone: Tz,
+    zone: Zone,
     /// When a half and three quarters of the time from the move to the end of its period have passed.
     pub halftime: DateTime<Utc>,
     pub last_quarter: DateTime<Utc>,
@@ -237,7 +237,7 @@ fn offered(items: &BTreeMap<String, Item>, scope: &Scope<'_>, evidence: &Trigger
 fn input<'i>(
     evidence: &TriggerEvidence,
     scope: &Scope<'_>,
-    zone: Tz,
+    zone: Zone,
     items: impl Iterator<Item = &'i Item>,
 ) -> Value {
     let key = &evidence.subject.key;

@@ -1,6 +1,6 @@
 //! The exact texts of explanations.
 
-use chrono_tz::America::New_York;
+use tailcar::zone::Zone;
 
 use super::*;
 use crate::explain::Subject;
@@ -77,7 +77,7 @@ fn item(role: Role) -> News {
 #[test]
 fn news_is_cited_by_number_title_time_and_link() {
     assert_eq!(
-        text(&evidence("-0.006", vec![item(Role::Cause)]), New_York, None),
+        text(&evidence("-0.006", vec![item(Role::Cause)]), Zone::named("America/New_York"), None),
         "AAPL fell 4 % within 30 minutes: from 200.00 at 09:35 EDT to 192.00 at 10:05 EDT on 2018-04-04 [1].\n\
          News about AAPL may explain it:\n\
          [2] guidance event: \"Apple cuts its full-year guidance\" (wire, 2018-04-04 10:00 EDT, https://wire.example/1)\n\
@@ -114,13 +114,13 @@ fn move_of_the_whole_market_names_no_price() {
     evidence.subject.key.symbol = MARKET.to_owned();
     evidence.prices.after.clear();
     assert_eq!(
-        text(&evidence, New_York, None),
+        text(&evidence, Zone::named("America/New_York"), None),
         "The market fell 4 % within 30 minutes: from 09:35 EDT to 10:05 EDT on 2018-04-04 [1].\n\
          No headline gives a reason for it.\n\
          That is the median move. 6 of 7 symbols fell by at least 0.5 %, led by AMD -5 % [2]."
     );
     evidence.subject.key.rule = Rule::PreviousClose;
-    let overnight = text(&evidence, New_York, None);
+    let overnight = text(&evidence, Zone::named("America/New_York"), None);
     assert!(overnight.contains(", as of 10:05 EDT on 2018-04-04 [1]."), "{overnight}");
 }
 
@@ -151,7 +151,11 @@ fn two_symbols_are_no_market() {
 fn longest_text_keeps_its_first_citation_and_its_end() {
     let long = News { title: "𝕏".repeat(5_000), link: Some("x".repeat(5_000)), ..item(Role::Cause) };
     for cause_bytes in [CAUSE_BYTES_MAX, 5_000] {
-        let text = text(&evidence("0", vec![long.clone(); 8]), New_York, Some("x".repeat(cause_bytes)));
+        let text = text(
+            &evidence("0", vec![long.clone(); 8]),
+            Zone::named("America/New_York"),
+            Some("x".repeat(cause_bytes)),
+        );
         assert!(
             text.len() <= TEXT_BYTES_MAX && text.contains("[2] guidance") && text.ends_with("[1]."),
             "{text}"

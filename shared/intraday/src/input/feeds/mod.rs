@@ -17,10 +17,10 @@ mod xml;
 use std::collections::HashMap;
 
 use chrono::{DateTime, NaiveTime, Utc};
-use chrono_tz::Tz;
 use entry::{FeedEntries, FeedEntry, ITEMS_MAX};
 pub(super) use rows::check_names;
 use tailcar::job::identity::sha256_hex;
+use tailcar::zone::Zone;
 use url::Url;
 
 use crate::config::{InputSource, Location, Shape};
@@ -70,7 +70,7 @@ pub struct ParsedFeed {
 }
 
 /// Reads `bytes`, the document that `origin` names, as its `source` says. If that says nothing, the content decides.
-pub fn read(bytes: &[u8], origin: &Origin, source: &InputSource, zone: Tz) -> ParsedFeed {
+pub fn read(bytes: &[u8], origin: &Origin, source: &InputSource, zone: Zone) -> ParsedFeed {
     // Only the site: the rest of the address may hold a key.
     let site = match &source.location {
         Location::Http(request) => {
@@ -89,7 +89,7 @@ pub fn read(bytes: &[u8], origin: &Origin, source: &InputSource, zone: Tz) -> Pa
 }
 
 /// Reads a feed that comes from no configured source. Dates without an offset are in `zone`.
-pub fn parse(bytes: &[u8], origin: &Origin, zone: Tz) -> ParsedFeed {
+pub fn parse(bytes: &[u8], origin: &Origin, zone: Zone) -> ParsedFeed {
     FeedReader::new(origin, &Shape::default(), zone).read(bytes)
 }
 
@@ -168,11 +168,11 @@ struct FeedReader<'f> {
     /// The items so far, by identity, as places in the feed.
     seen: HashMap<String, usize>,
     /// The dataset's zone.
-    zone: Tz,
+    zone: Zone,
     /// What is wrong with the first date that cannot be read, and how many items have such a date.
     bad_dates: Option<(String, usize)>,
     /// The zone in which times without an offset were read, unless the source names it.
-    assumed_zone: Option<Tz>,
+    assumed_zone: Option<Zone>,
     /// The first link that is no address.
     bad_link: Option<String>,
     /// How many rows have a text but no title.
@@ -183,7 +183,7 @@ struct FeedReader<'f> {
 }
 
 impl<'f> FeedReader<'f> {
-    fn new(origin: &'f Origin, shape: &'f Shape, zone: Tz) -> Self {
+    fn new(origin: &'f Origin, shape: &'f Shape, zone: Zone) -> Self {
         Self {
             origin,
             shape,
@@ -448,8 +448,8 @@ impl<'f> FeedReader<'f> {
     }
 }
 
-fn is_midnight_in(at: DateTime<Utc>, zone: Tz) -> bool {
-    [zone, Tz::UTC].iter().any(|zone| at.with_timezone(zone).time() == NaiveTime::MIN)
+fn is_midnight_in(at: DateTime<Utc>, zone: Zone) -> bool {
+    [zone, Zone::utc()].iter().any(|zone| at.with_timezone(zone).time() == NaiveTime::MIN)
 }
 
 /// Both without markup. `None` if both are empty.

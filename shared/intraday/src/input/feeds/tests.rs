@@ -5,7 +5,7 @@ mod configured;
 use super::*;
 
 fn parse_text(text: &str) -> ParsedFeed {
-    parse(text.as_bytes(), &Origin::new("news", "feed.xml"), Tz::UTC)
+    parse(text.as_bytes(), &Origin::new("news", "feed.xml"), Zone::utc())
 }
 
 fn rss(items: &str) -> ParsedFeed {

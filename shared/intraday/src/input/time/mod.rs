@@ -9,8 +9,8 @@ mod zone;
 use std::sync::LazyLock;
 
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Utc};
-use chrono_tz::Tz;
 use regex_lite::Regex;
+use tailcar::zone::Zone;
 
 use crate::config::Shape;
 use crate::config::calendar::{self, InGap};
@@ -70,12 +70,12 @@ pub enum TimeError {
 #[derive(Clone, Copy, Debug)]
 pub struct TimeReader<'s> {
     format: Option<&'s str>,
-    source_zone: Option<Tz>,
-    dataset_zone: Tz,
+    source_zone: Option<Zone>,
+    dataset_zone: Zone,
 }
 
 impl<'s> TimeReader<'s> {
-    pub fn new(shape: &'s Shape, dataset_zone: Tz) -> Self {
+    pub fn new(shape: &'s Shape, dataset_zone: Zone) -> Self {
         Self { format: shape.time.as_deref(), source_zone: shape.zone, dataset_zone }
     }
 
@@ -94,7 +94,9 @@ impl<'s> TimeReader<'s> {
     pub fn publication(&self, text: &str) -> Result<DateTime<Utc>, TimeError> {
         let text = text.trim();
         self.instant(text).or_else(|error| match self.date(text) {
-            Some(date) => covered(calendar::instant_in(self.source_zone.unwrap_or(Tz::UTC), date.into())?),
+            Some(date) => {
+                covered(calendar::instant_in(self.source_zone.unwrap_or_else(Zone::utc), date.into())?)
+            }
             None => self.undeclared(text).and_then(covered).or(Err(error)),
         })
     }
@@ -121,9 +123,9 @@ impl<'s> TimeReader<'s> {
     }
 
     /// The dataset's zone, if `text` is read in it because neither it nor its source names one.
-    pub fn assumed_zone(&self, text: &str) -> Option<Tz> {
+    pub fn assumed_zone(&self, text: &str) -> Option<Zone> {
         // No market has this offset.
-        let elsewhere = Self { dataset_zone: Tz::Etc__GMTPlus12, ..*self };
+        let elsewhere = Self { dataset_zone: Zone::named("Etc/GMT+12"), ..*self };
         (self.publication(text).ok()? != elsewhere.publication(text).ok()?).then_some(self.dataset_zone)
     }
 
@@ -132,7 +134,7 @@ impl<'s> TimeReader<'s> {
         declared.or_else(|| date_alone(text))
     }
 
-    fn zone(&self) -> Tz {
+    fn zone(&self) -> Zone {
         self.source_zone.unwrap_or(self.dataset_zone)
     }
 

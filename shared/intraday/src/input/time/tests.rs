@@ -2,7 +2,7 @@
 
 use std::assert_matches;
 
-use chrono_tz::{America, Asia, Europe};
+use tailcar::zone::Zone;
 
 use super::*;
 
@@ -10,8 +10,8 @@ fn expected() -> Result<DateTime<Utc>, TimeError> {
     "2018-04-03T14:01:00Z".parse().or(Err(TimeError::Unknown))
 }
 
-fn read(text: &str, zone: Option<Tz>) -> Result<DateTime<Utc>, TimeError> {
-    TimeReader::new(&Shape { zone, ..Shape::default() }, America::New_York).instant(text)
+fn read(text: &str, zone: Option<Zone>) -> Result<DateTime<Utc>, TimeError> {
+    TimeReader::new(&Shape { zone, ..Shape::default() }, Zone::named("America/New_York")).instant(text)
 }
 
 #[test]
@@ -102,20 +102,23 @@ fn text_without_a_time_that_the_calendar_covers_is_refused() {
 #[test]
 fn zone_of_the_source_decides_an_ambiguous_abbreviation() {
     assert_eq!(read("3 Apr 2018 19:31 IST", None), Err(TimeError::Zone));
-    assert_eq!(read("3 Apr 2018 19:31 IST", Some(Europe::Berlin)), Err(TimeError::Zone));
-    assert_eq!(read("3 Apr 2018 19:31 IST", Some(Asia::Kolkata)), expected());
-    assert_eq!(read("3 Apr 2018 15:01 IST", Some(Europe::Dublin)), expected());
-    assert_eq!(read("3 Apr 2018 18:01 GST", Some(Asia::Dubai)), expected());
+    assert_eq!(read("3 Apr 2018 19:31 IST", Some(Zone::named("Europe/Berlin"))), Err(TimeError::Zone));
+    assert_eq!(read("3 Apr 2018 19:31 IST", Some(Zone::named("Asia/Kolkata"))), expected());
+    assert_eq!(read("3 Apr 2018 15:01 IST", Some(Zone::named("Europe/Dublin"))), expected());
+    assert_eq!(read("3 Apr 2018 18:01 GST", Some(Zone::named("Asia/Dubai"))), expected());
     assert_eq!(read("3 Apr 2018 08:01 CST", None), expected());
-    assert_eq!(read("3 Apr 2018 22:01 CST", Some(Asia::Shanghai)), expected());
-    assert_eq!(read("3 Apr 2018 14:01 GMT", Some(Asia::Shanghai)), expected());
+    assert_eq!(read("3 Apr 2018 22:01 CST", Some(Zone::named("Asia/Shanghai"))), expected());
+    assert_eq!(read("3 Apr 2018 14:01 GMT", Some(Zone::named("Asia/Shanghai"))), expected());
 }
 
 #[test]
 fn declared_format_binds_bars_but_news_may_also_have_a_standard_date() {
-    let shape =
-        Shape { time: Some("%d/%m/%Y %H:%M".to_owned()), zone: Some(Europe::Berlin), ..Shape::default() };
-    let reader = TimeReader::new(&shape, Tz::UTC);
+    let shape = Shape {
+        time: Some("%d/%m/%Y %H:%M".to_owned()),
+        zone: Some(Zone::named("Europe/Berlin")),
+        ..Shape::default()
+    };
+    let reader = TimeReader::new(&shape, Zone::utc());
     assert_eq!(reader.instant("3/4/2018 16:01"), expected());
     assert_matches!(reader.instant("2018-04-03 16:01"), Err(TimeError::NotAsDeclared(_)));
     assert_eq!(reader.publication("2018-04-03 16:01"), expected());
@@ -123,9 +126,9 @@ fn declared_format_binds_bars_but_news_may_also_have_a_standard_date() {
 
 #[test]
 fn news_may_lack_the_time_of_day_but_not_the_year() {
-    assert!(TimeReader::new(&Shape::default(), Tz::UTC).publication("2 hours 30 minutes ago").is_err());
+    assert!(TimeReader::new(&Shape::default(), Zone::utc()).publication("2 hours 30 minutes ago").is_err());
     for text in ["2018-04-03", "Tue, 3 Apr 2018"] {
-        let read = TimeReader::new(&Shape::default(), America::New_York).publication(text);
+        let read = TimeReader::new(&Shape::default(), Zone::named("America/New_York")).publication(text);
         assert_eq!(read.unwrap().to_string(), "2018-04-03 00:00:00 UTC");
     }
 }

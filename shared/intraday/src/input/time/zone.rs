@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use chrono::{DateTime, NaiveDateTime, TimeDelta, TimeZone, Utc};
-use chrono_tz::{America, OffsetName, Tz};
 use regex_lite::Regex;
+use tailcar::zone::Zone;
 
 use super::TimeError;
 use crate::config::calendar::instant_in;
@@ -44,8 +44,8 @@ static OFFSET: LazyLock<Regex> = LazyLock::new(|| {
 pub(super) fn instant(
     local: NaiveDateTime,
     text: &str,
-    source: Option<Tz>,
-    dataset: Tz,
+    source: Option<Zone>,
+    dataset: Zone,
 ) -> Result<DateTime<Utc>, TimeError> {
     let text = text.trim_matches(['(', ')']);
     let east = |minutes| local.and_utc() - TimeDelta::minutes(minutes);
@@ -60,9 +60,9 @@ pub(super) fn instant(
         return Ok(instant_in(zone, local)?);
     }
     let name = name.to_ascii_uppercase();
-    let used_in = |zone: Tz, name: Option<&str>| {
+    let used_in = |zone: Zone, name: Option<&str>| {
         let instant = zone.from_local_datetime(&local).earliest()?;
-        (instant.offset().abbreviation() == name).then(|| instant.to_utc())
+        (instant.offset().abbreviation().as_deref() == name).then(|| instant.to_utc())
     };
     let usual = ABBREVIATIONS.iter().find(|(_, names)| names.split(' ').any(|known| known == name));
     source
@@ -77,12 +77,12 @@ pub(super) fn instant(
 }
 
 /// A zone whose offset depends on the date.
-fn region(name: &str) -> Option<Tz> {
+fn region(name: &str) -> Option<Zone> {
     match name {
-        "ET" => Some(America::New_York),
-        "CT" => Some(America::Chicago),
-        "MT" => Some(America::Denver),
-        "PT" => Some(America::Los_Angeles),
+        "ET" => Some(Zone::named("America/New_York")),
+        "CT" => Some(Zone::named("America/Chicago")),
+        "MT" => Some(Zone::named("America/Denver")),
+        "PT" => Some(Zone::named("America/Los_Angeles")),
         _ => name.parse().ok().filter(|_| name.contains('/')),
     }
 }

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use chrono::{DateTime, Timelike, Utc};
-use chrono_tz::Tz;
 use maud::{Markup, html};
 use rust_decimal::Decimal;
 use rust_decimal::prelude::ToPrimitive;
 use serde_json::{Value, json};
+use tailcar::zone::Zone;
 
 use self::axis::{Axis, BOTTOM, TOP, spread};
 use super::bars::Bars;
@@ -38,7 +38,7 @@ const TIME_LABELS_MAX: usize = 8;
 #[derive(Clone, Debug)]
 pub struct Chart<'c> {
     pub kind: Kind,
-    pub zone: Tz,
+    pub zone: Zone,
     /// The horizontal axis, sorted. Minutes that it lacks, such as a break, take no room.
     pub minutes: &'c [DateTime<Utc>],
     /// The minutes outside it are extended hours, and are shaded.

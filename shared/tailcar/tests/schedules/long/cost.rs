@@ -7,8 +7,9 @@ use crate::schedules::fixtures::*;
 
 /// The round trips of a host's run, and the buffers that its statement touches.
 async fn idle_cost(db: &PgPool, schedules: i32) -> (usize, i64) {
-    let fill = "insert into tailcar_stored_schedule (job_type, key, version, cron, zone, payload, changed_at, enqueued_until, next_tick, due_at)
-                select 'report', n, 1, '0 9 * * *', 'UTC', '{}', now(), now() - spread, tick, tick
+    let fill = "insert into tailcar_stored_schedule (job_type, key, version, cron, zone, zone_rules, payload, changed_at,
+                                                     enqueued_until, next_tick, due_at)
+                select 'report', n, 1, '0 9 * * *', 'Asia/Tokyo', '2999a', '{}', now(), now() - spread, tick, tick
                   from generate_series(1, $1) as n, make_interval(secs => n) as spread, timestamptz_pl_interval(now(), spread + '1 hour') as tick
                     on conflict do nothing";
     sqlx::query(fill).bind(schedules).execute(db).await.unwrap();
@@ -30,7 +31,7 @@ async fn idle_cost(db: &PgPool, schedules: i32) -> (usize, i64) {
     let (mut session, mut buffers) = (db.acquire().await.unwrap(), 0);
     for _ in 0..2 {
         let read = async |db: &mut PgConnection| {
-            sqlx::query("select from tailcar_due_schedules('2 min', '1 hour', 500)")
+            sqlx::query("select from tailcar_due_schedules('2 min', '1 hour', 500, '2999a')")
                 .execute(db)
                 .await
                 .unwrap()
@@ -47,6 +48,6 @@ async fn hundred_thousand_schedules_that_are_not_due_cost_an_idle_host_the_state
     let (few, many) = (idle_cost(&db, 10).await, idle_cost(&db, 100_000).await);
 
     assert_eq!(many.0, few.0, "round trips");
-    // It descends two indexes and reads no row. Only their height grows, from one page to three at most.
-    assert!(few.1 == 2 && many.1 <= 6, "{} and {} buffers", few.1, many.1);
+    // It descends three indexes and reads no row. Only their height grows, from one page to three at most.
+    assert!(few.1 == 3 && many.1 <= 9, "{} and {} buffers", few.1, many.1);
 }

@@ -45,7 +45,8 @@ mod long {
     #[test]
     fn any_order_of_closes_ends_in_the_full_computation() {
         let mut all = Triggers::new();
-        let always_open = Dataset { zone: chrono_tz::UTC, session: Session::always(), ..shipped() };
+        let always_open =
+            Dataset { zone: tailcar::zone::Zone::utc(), session: Session::always(), ..shipped() };
         for (seed, dataset) in (0..40).zip([fixed(), always_open].iter().cycle()) {
             let mut random = Rng::with_seed(seed);
             let (mut closes, mut state, mut stored) = (Closes::new(), State::default(), Triggers::new());
