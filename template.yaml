@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 38ae4d5eb01478c5
+      SchemaHash: daadc45185c398fa
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -48,8 +48,8 @@ CREATE INDEX tailcar_stored_schedule_by_progress ON tailcar_stored_schedule USIN
     WHERE enqueued_until > '-infinity'::timestamp with time zone;
 
 -- It finds the rows that a host with newer time zone rules has to evaluate again.
-CREATE INDEX tailcar_stored_schedule_by_rules ON tailcar_stored_schedule USING btree (zone_rules)
-    WHERE zone <> 'UTC'::text AND failed_at IS NULL;
+CREATE INDEX tailcar_stored_schedule_by_rules ON tailcar_stored_schedule USING btree (zone_rules) WHERE zone <> 'UTC'::text
+    AND failed_at IS NULL;
 
 CREATE INDEX tailcar_stored_schedule_due ON tailcar_stored_schedule USING btree (due_at) WHERE due_at IS NOT NULL;
 

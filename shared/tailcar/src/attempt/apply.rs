@@ -12,7 +12,10 @@ use super::{Ready, Unfinished, claim};
 /// Gets a connection for each try of a transaction.
 pub(crate) trait Transact: Send {
     /// Runs `transaction`, and returns how many jobs it has completed.
-    fn transact(&mut self, transaction: Transaction<'_, '_>) -> impl Future<Output = Result<usize, Aborted>> + Send;
+    fn transact(
+        &mut self,
+        transaction: Transaction<'_, '_>,
+    ) -> impl Future<Output = Result<usize, Aborted>> + Send;
 }
 
 /// Applies and completes one job in a transaction of its own.

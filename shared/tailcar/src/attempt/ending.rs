@@ -28,7 +28,9 @@ impl Ending<'_> {
         let report = match unfinished {
             Unfinished::Failed(_, failure) => Report::from(&failure),
             Unfinished::TransactionEnded => Report::from(&transaction_ended()),
-            Unfinished::Unrunnable(why) => Report::new(Kind::Unrunnable, why.to_string()).reason(why.dead_reason()),
+            Unfinished::Unrunnable(why) => {
+                Report::new(Kind::Unrunnable, why.to_string()).reason(why.dead_reason())
+            }
             Unfinished::OutOfTime { why, after_crash, .. } => {
                 Report::new(Kind::OutOfTime, why).wait(after_crash)
             }
@@ -39,7 +41,9 @@ impl Ending<'_> {
             Unfinished::Unconnected { obstacle, why, .. } if self.own_database_explains(obstacle).await => {
                 blocked(why).cause(Cause::Connection)
             }
-            Unfinished::Unconnected { why, .. } | Unfinished::TimedOut(_, why) => Report::new(Kind::Transient, why),
+            Unfinished::Unconnected { why, .. } | Unfinished::TimedOut(_, why) => {
+                Report::new(Kind::Transient, why)
+            }
             Unfinished::NoTime => Report::new(Kind::NotStarted, NO_TIME).wait(Duration::ZERO),
             Unfinished::Skipped(why) => Report::new(Kind::NotStarted, why),
             Unfinished::PutBack(why) => {

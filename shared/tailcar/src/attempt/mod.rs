@@ -225,12 +225,16 @@ impl Attempt {
             .map(|prepared| if steps_in_apply { prepared } else { self.unless_told_to_stop(prepared) })
         {
             Ok(Ok(effects)) => return Ok(Ready { attempt: self, window, effects, prepared_in }),
-            Ok(Err(Unprepared::Unrunnable(bad @ Unrunnable::BadPayload(_)))) if !host.expects_other_releases() => {
+            Ok(Err(Unprepared::Unrunnable(bad @ Unrunnable::BadPayload(_))))
+                if !host.expects_other_releases() =>
+            {
                 Unfinished::Failed("prepare", Failure::permanent(bad.dead_reason(), bad))
             }
             Ok(Err(Unprepared::Unrunnable(why))) => Unfinished::Unrunnable(why),
             Ok(Err(Unprepared::Remote(remote))) => Unfinished::Remote(remote),
-            Ok(Err(Unprepared::Failed(failure))) if !self.is_reaction_to_stop(&failure, prepared_in >= limit) => {
+            Ok(Err(Unprepared::Failed(failure)))
+                if !self.is_reaction_to_stop(&failure, prepared_in >= limit) =>
+            {
                 Unfinished::Failed("prepare", failure).of_other_connection()
             }
             _ if prepared_in >= self.timeout => self.timed_out("prepare"),
@@ -257,7 +261,10 @@ impl Attempt {
 
     pub(crate) fn timed_out(&self, stage: &'static str) -> Unfinished {
         if !self.is_default_timeout {
-            return Unfinished::TimedOut(stage, format!("it was stopped at its type's timeout of {:?}", self.timeout));
+            return Unfinished::TimedOut(
+                stage,
+                format!("it was stopped at its type's timeout of {:?}", self.timeout),
+            );
         }
         // The job may simply be long. Retrying it would then repeat its effects for a day, and it would never finish.
         let why = format!(

@@ -283,7 +283,8 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
     async fn share(&self, jobs: &mut Vec<Ready<'d>>) {
         // A shared transaction is tried only while there would be time to repeat its jobs one by one.
         while jobs.len() > 1 && self.deadline.remaining() > 2 * SHARED_TIME_MAX {
-            let mut db = Connection { host: self.host, begun: &mut None, chains: false, limit: SHARED_TIME_MAX };
+            let mut db =
+                Connection { host: self.host, begun: &mut None, chains: false, limit: SHARED_TIME_MAX };
             let decided = apply::together(&mut db, jobs).await;
             if decided.is_empty() {
                 return self.tally.count("fallback");
@@ -298,7 +299,10 @@ impl<'d, R: Fn(Attempt, Result<(), Unfinished>) + Send + Sync> Finisher<'_, 'd, 
         let claims: Vec<_> = jobs.iter().map(|ready| &ready.attempt.claim).collect();
         let Ok(done) = Finish::Complete.once(self.host.db(), self.deadline, &claims).await else {
             self.tally.count("fallback");
-            info!(jobs = jobs.len(), "the jobs could not be completed in one statement; each is completed alone");
+            info!(
+                jobs = jobs.len(),
+                "the jobs could not be completed in one statement; each is completed alone"
+            );
             return jobs.into_iter().for_each(|ready| drop(self.aside.unbounded_send(ready)));
         };
         let done: HashSet<_> = done.into_iter().collect();
@@ -330,7 +334,9 @@ impl Transact for Connection<'_> {
             (left, None) => {
                 let acquired = timeout(left, pool::acquire(host.db())).await.map_err(|_| too_late())?;
                 let connection = acquired.map_err(Unfinished::blocked)?;
-                Open::begin(connection, transaction.beginning(), host.pools().is_own).await.map_err(Unfinished::blocked)?
+                Open::begin(connection, transaction.beginning(), host.pools().is_own)
+                    .await
+                    .map_err(Unfinished::blocked)?
             }
         };
         let committed = transaction.run(open, self.limit.min(host.deadline().remaining()), host).await?;

@@ -119,8 +119,8 @@ impl<H: Handler> AnyHandler for H {
             let is_own_type = claimed.job_type == Handler::job_type(&*self).name;
             let job = match Job::read_for(&*self, claimed) {
                 Err(unreadable) if is_own_type => {
- return Err(Unprepared::Unrunnable(Unrunnable::BadPayload(unreadable.to_string())));
- }
+                    return Err(Unprepared::Unrunnable(Unrunnable::BadPayload(unreadable.to_string())));
+                }
                 read => read?,
             };
             let prepared = Handler::prepare(&*self, &job).await?;

@@ -24,9 +24,7 @@ thread_local! {
 pub(crate) fn dead_reason(error: &(dyn std::error::Error + 'static)) -> Option<&'static str> {
     LAST_ASKED.set(None);
     error.source();
-    LAST_ASKED
-        .take()
-        .or_else(|| of_refusal(&**error.downcast_ref::<Box<dyn DatabaseError>>()?))
+    LAST_ASKED.take().or_else(|| of_refusal(&**error.downcast_ref::<Box<dyn DatabaseError>>()?))
 }
 
 /// Records that the `source` of `error` has been called, which is how [`dead_reason`] detects an [`Error`] inside a wrapper.

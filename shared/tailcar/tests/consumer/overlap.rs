@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sqlx::{AssertSqlSafe, PgConnection, PgPool};
-use tailcar::database::pool::Pools;
 use tailcar::consumer::{Engine, Limits};
 use tailcar::database::pool;
+use tailcar::database::pool::Pools;
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::{Failure, Isolation, Job, JobType, NewJob, Payload};
 use testkit::jobs::{DESTINATION, new_job, queued};
@@ -161,8 +161,12 @@ async fn run_hurried(db: &PgPool, connections: u32, statements: &[&str]) -> Vec<
     });
     let jobs = enqueue(db, statements).await;
     let messages: Vec<_> = jobs.iter().map(|job| (job.as_str(), inbox::body(job, 0))).collect();
-    let engine =
-        Engine::with_pools(Pools::own(pool_of(db, connections), None), Inbox::default(), handler, Limits::default());
+    let engine = Engine::with_pools(
+        Pools::own(pool_of(db, connections), None),
+        Inbox::default(),
+        handler,
+        Limits::default(),
+    );
     engine.consume(inbox::event(&messages), TimeLeft::lasting(MINUTE)).await.unwrap();
     outcomes(db, &jobs).await
 }

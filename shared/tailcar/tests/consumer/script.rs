@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::Value;
 use sqlx::{PgConnection, PgPool};
-use tailcar::database::pool::Pools;
 use tailcar::consumer::{Engine, Limits};
+use tailcar::database::pool::Pools;
 use tailcar::lambda::time_left::TimeLeft;
 use tailcar::{Backoff, DeadReason, Failure, Handler, Job, JobId, JobType, WindowRef};
 use testkit::Inbox;
@@ -179,7 +179,10 @@ impl Bench {
 
     pub async fn with(db: &PgPool, script: &[(&JobId, Act)], inbox: Inbox) -> Self {
         let handler = Scripted::new(db, script).await;
-        Self { engine: Engine::with_pools(Pools::own(db.clone(), None), inbox, handler, Limits::default()), db: db.clone() }
+        Self {
+            engine: Engine::with_pools(Pools::own(db.clone(), None), inbox, handler, Limits::default()),
+            db: db.clone(),
+        }
     }
 
     /// Consumes with a minute left; returns the ids of the messages that are kept.

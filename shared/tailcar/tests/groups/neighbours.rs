@@ -6,8 +6,8 @@ use chrono::Utc;
 use sqlx::{PgPool, Postgres, Transaction};
 use tailcar::Limit;
 use tailcar::attempt::answer::Answer;
-use testkit::consumer::claim_new_first;
 use tailcar::relay::admission::admit;
+use testkit::consumer::claim_new_first;
 use testkit::give_back;
 
 use crate::groups::outbox::{HOUR, NONE, Outbox, SYNC, job, jobs};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use sqlx::PgPool;
 use tailcar::attempt::answer::Answer;
-use testkit::consumer::claim_new_first;
 use tailcar::database::job_types::{Declaration, add_missing};
 use tailcar::{Limit, Payload};
+use testkit::consumer::claim_new_first;
 
 use crate::groups::outbox::{HOUR, Index, NONE, Outbox, SYNC, Sync, job, jobs};
 

@@ -91,7 +91,9 @@ async fn result_and_checkpoint_may_have_64_kib_as_compact_json_and_a_longer_one_
 
 #[testkit::test(OwnSchema)]
 async fn repeated_parent_is_known_although_its_type_has_got_a_destination_since(db: PgPool) {
-    let enqueue = || sqlx::query_scalar::<_, String>("select outcome from tailcar_enqueue_parent('summary', key => 'a')");
+    let enqueue = || {
+        sqlx::query_scalar::<_, String>("select outcome from tailcar_enqueue_parent('summary', key => 'a')")
+    };
     assert_eq!(enqueue().fetch_one(&db).await.unwrap(), "CREATED");
     let declared = Declaration::new(&JobType::new("summary").destination("reports"), Vec::new());
     Declarations::of_job_types(vec![declared]).apply_once(&db).await.unwrap();

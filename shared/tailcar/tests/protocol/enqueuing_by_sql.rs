@@ -141,10 +141,7 @@ async fn job_that_is_not_one_is_refused_by_its_place_and_field(db: PgPool) {
         ("{}".to_owned(), "jobs must be a JSON array of jobs"),
         ("[1]".to_owned(), "jobs[0] must be an object"),
         (format!("[{good},{}]", with(r#""jobtype":"x""#)), r#"jobs[1]: unknown field "jobtype""#),
-        (
-            format!("[{}]", good.replace(r#""job_type":"mail","#, "")),
-            "jobs[0]: job_type is missing or empty",
-        ),
+        (format!("[{}]", good.replace(r#""job_type":"mail","#, "")), "jobs[0]: job_type is missing or empty"),
         (format!("[{}]", good.replace(r#"{"n":1}"#, "[1]")), "jobs[0]: identity must be a JSON object"),
         (
             format!("[{}]", good.replace("\"payload\":{}", "\"payload\":\"x\"")),

@@ -6,11 +6,11 @@ use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Answered, JobRef, claim_batch};
-use testkit::consumer::claim_new_first;
 use tailcar::database::Declarations;
 use tailcar::database::job_types::Declaration;
 use tailcar::job::JobStatus;
 use tailcar::{DeadReason, Job, JobId, JobType, NewJob};
+use testkit::consumer::claim_new_first;
 use testkit::give_back;
 use testkit::jobs::{
     DESTINATION, LEASE, age, asked, claimed, end_lease, new_job, put_in_state, queued, queued_job, redrive,

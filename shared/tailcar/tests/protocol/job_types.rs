@@ -6,11 +6,11 @@ use serde_json::json;
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::JobType;
 use tailcar::attempt::answer::Answer;
-use tailcar::attempt::claim::{claim_suspect};
-use testkit::consumer::claim_new_first;
+use tailcar::attempt::claim::claim_suspect;
 use tailcar::database::Declarations;
 use tailcar::database::holds::Holds;
 use tailcar::database::job_types::{Declaration, add_missing};
+use testkit::consumer::claim_new_first;
 
 const HOUR: Duration = Duration::from_hours(1);
 const WELCOME: JobType = JobType::new("welcome").destination("mail").max_attempts(40).max_age(HOUR);

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sqlx::PgPool;
 use tailcar::attempt::answer::Answer;
-use testkit::consumer::claim_new_first;
 use tailcar::{Error, Failure, Job, JobType, NewJob, PAYLOAD_BYTES_MAX, Payload, enqueue_one};
+use testkit::consumer::claim_new_first;
 use testkit::jobs::{DESTINATION, LEASE, age, asked, claimed, new_job, queued};
 use testkit::number::whole;
 

@@ -4,8 +4,8 @@ use std::cell::Cell;
 
 pub use sqlx::PgConnection;
 use tailcar::Backoff;
-use tailcar::database::pool::Pools;
 use tailcar::consumer::{Engine, Limits};
+use tailcar::database::pool::Pools;
 use tailcar::lambda::time_left::TimeLeft;
 pub use tailcar::{
     Failed, Handler, JobId, JobRequest, JobState, JobStatus, Progress, Returns, Step, Steps, external,

@@ -144,7 +144,10 @@ mod needs_session {
 
         let bodies = sqlx::query_scalar("select tailcar_message(1, job_type, job_id, 0) from outbox");
         for body in bodies.fetch_all(&db).await.unwrap() {
-            engine.consume(inbox::event(&[("m", body)]), TimeLeft::lasting(Duration::from_mins(1))).await.unwrap();
+            engine
+                .consume(inbox::event(&[("m", body)]), TimeLeft::lasting(Duration::from_mins(1)))
+                .await
+                .unwrap();
         }
 
         assert_eq!(text(&db, "select count(*) from seen where tenant is null").await, "3");

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sqlx::{PgConnection, PgPool};
-use tailcar::{Failed, Failure, Job, JobType, Limit, Payload, Pipeline, Progress, Returns, Step, Steps, Worker};
+use tailcar::{
+    Failed, Failure, Job, JobType, Limit, Payload, Pipeline, Progress, Returns, Step, Steps, Worker,
+};
 
 const PAGES: u64 = 3;
 

@@ -15,8 +15,8 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use sqlx::types::Uuid;
 use sqlx::PgExecutor;
+use sqlx::types::Uuid;
 use tracing::warn;
 
 pub(crate) use self::refusal::refuse_without_handler;

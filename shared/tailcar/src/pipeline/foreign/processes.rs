@@ -115,7 +115,10 @@ impl AnyHandler for Proxy {
         Outputs::ANY
     }
 
-    fn prepare<'h>(self: Arc<Self>, job: ClaimedJob) -> BoxFuture<'h, Result<Box<dyn Effects + 'h>, Unprepared>>
+    fn prepare<'h>(
+        self: Arc<Self>,
+        job: ClaimedJob,
+    ) -> BoxFuture<'h, Result<Box<dyn Effects + 'h>, Unprepared>>
     where
         Self: 'h,
     {
@@ -154,7 +157,8 @@ impl Assignment {
         Self {
             job_type: job.job_type,
             is_suspect,
-            needs_own_process: is_suspect && (claim.blocked_count() >= SHARED_TRIES_MAX || claim.is_only_attempt()),
+            needs_own_process: is_suspect
+                && (claim.blocked_count() >= SHARED_TRIES_MAX || claim.is_only_attempt()),
             job_id: claim.job_id().to_string(),
             token: claim.claimed_by().to_string(),
             payload: job.payload,

@@ -93,7 +93,9 @@ impl Hold {
     pub fn attribute_to_shutdown(&self, unfinished: Unfinished) -> Unfinished {
         match unfinished {
             Unfinished::Failed(_, failure)
-                if failure.is_retried() && self.worker.leases.is_closing() && self.claim.stop().is_watched() =>
+                if failure.is_retried()
+                    && self.worker.leases.is_closing()
+                    && self.claim.stop().is_watched() =>
             {
                 Unfinished::Stopped(format!("{SHUT_DOWN}: {}", Chain(&failure)))
             }

@@ -99,8 +99,11 @@ impl Transact for Connection<'_> {
         let transaction = transaction.with_settings(hold.settings()).chained(true);
         // A shared transaction is too short to need a longer lease.
         let is_shared = transaction.is_shared();
-        let limit = if is_shared { SHARED_TIME_MAX } else { hold.before_transaction(transaction.mode()).await? };
-        let begin = async { Open::begin(pool::acquire(&pools.main).await?, transaction.beginning(), pools.is_own).await };
+        let limit =
+            if is_shared { SHARED_TIME_MAX } else { hold.before_transaction(transaction.mode()).await? };
+        let begin = async {
+            Open::begin(pool::acquire(&pools.main).await?, transaction.beginning(), pools.is_own).await
+        };
         let open = Box::pin(begin).await.map_err(Unfinished::blocked)?;
         hold.watch(Some(open.backend).filter(|_| !is_shared));
         let done = transaction.run(open, limit, hold).await;

@@ -7,7 +7,6 @@ use fastrand::Rng;
 use sqlx::{PgPool, Postgres, Transaction};
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Claim, JobRef, claim_suspect};
-use testkit::consumer::claim_new_first;
 use tailcar::attempt::finish;
 use tailcar::job::Message;
 use tailcar::relay::admission;
@@ -17,6 +16,7 @@ use tailcar::repair::operator::lane::{self, LaneOrder};
 use tailcar::repair::operator::{dismiss::dismiss, redrive::redrive, run_now::run_now};
 use tailcar::repair::{janitor, reconciler};
 use tailcar::{Backoff, DeadReason, JobId, Payload};
+use testkit::consumer::claim_new_first;
 use testkit::give_back;
 
 use super::judge::{Judge, Rules, Turns};

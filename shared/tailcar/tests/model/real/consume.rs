@@ -5,12 +5,12 @@ use std::time::Duration;
 use sqlx::Connection as _;
 use tailcar::attempt::answer::Answer;
 use tailcar::attempt::claim::{Answered, Claim, JobRef, claim_suspect};
-use testkit::consumer::claim_new_first;
 use tailcar::attempt::finish;
 use tailcar::attempt::report::{Kind, Report};
 use tailcar::job::window::{self, Correction, NewWindow, Opened, WindowState};
 use tailcar::worker::leases;
 use tailcar::{DeadReason, Enqueued, WindowRef, enqueue};
+use testkit::consumer::claim_new_first;
 use testkit::give_back::{self, ClaimEnd};
 use testkit::windows::{digest, empty, first_minute};
 

@@ -190,7 +190,9 @@ impl<'a> World<'a> {
         if self.in_flight > 0 {
             let succeed = format!("delete from job where job_id = {IN_FLIGHT}");
             let (end, sql) = match self.dice.u32(0..6) {
-                0 => ("fails", format!("select tailcar_resend(array[{IN_FLIGHT}], array[now() + '1 minute'])")),
+                0 => {
+                    ("fails", format!("select tailcar_resend(array[{IN_FLIGHT}], array[now() + '1 minute'])"))
+                }
                 1 => ("enqueues another", format!("with done as ({succeed}) {ENQUEUE}")),
                 _ => ("succeeds", succeed),
             };

@@ -1,8 +1,8 @@
 //! A handler that ends its job's transaction is dead at that attempt, whatever then stops it.
 
 use sqlx::PgConnection;
-use tailcar::database::pool::Pools;
 use tailcar::consumer::{Engine, Limits};
+use tailcar::database::pool::Pools;
 use tailcar::process::time_left::TimeLeft;
 use testkit::{Inbox, inbox};
 
@@ -77,8 +77,12 @@ mod needs_session {
     async fn only_a_handler_that_ended_its_transaction_is_dead_after_lambdas_deadline(db: PgPool) {
         add_cases(&db).await;
         let limits = Limits { start_time_min: Duration::ZERO, ..Limits::default() };
-        let engine =
-            &Engine::with_pools(Pools::own(pool(&db, 20), None), Inbox::default(), tailcar::transaction(run_key), limits);
+        let engine = &Engine::with_pools(
+            Pools::own(pool(&db, 20), None),
+            Inbox::default(),
+            tailcar::transaction(run_key),
+            limits,
+        );
         let bodies: Vec<String> =
             sqlx::query_scalar("select tailcar_message(1, job_type, job_id, redrive_generation) from outbox")
                 .fetch_all(&db)

@@ -1,7 +1,7 @@
 //! What holds in a worker as it does in Lambda. Each test runs in both.
 
-use tailcar::database::pool::Pools;
 use tailcar::consumer::{Engine, Limits};
+use tailcar::database::pool::Pools;
 use tailcar::process::time_left::TimeLeft;
 use tailcar::{Handler, JobId, JobRequest};
 use testkit::{Inbox, inbox};
@@ -48,7 +48,8 @@ impl Host {
             return worker.stop().await;
         }
         let (destination, is_over) = (handler.job_type().destination, std::cell::Cell::new(false));
-        let engine = Engine::with_pools(Pools::own(pool(db, 8), None), Inbox::default(), handler, Limits::default());
+        let engine =
+            Engine::with_pools(Pools::own(pool(db, 8), None), Inbox::default(), handler, Limits::default());
         let deliver = async {
             while !is_over.get() {
                 for body in due_messages(db, destination).await {
