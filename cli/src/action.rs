@@ -1,21 +1,19 @@
 //! The subcommands that change jobs or destinations. The audit log records who ran each, and why.
 //!
-//! This module parses their arguments, and turns them into requests. `order` carries out redrive, dismiss,
-//! cancel and run-now, and `privileged` carries out delete and copy. Pause and resume need no preview, and
-//! are sent from here.
+//! This module parses their arguments, and turns them into requests. `order` carries out the actions on
+//! jobs. Pause and resume need no preview, and are sent from here.
 
 mod order;
-mod privileged;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
 use tailcar::JobId;
 use tailcar::api::pause_minutes;
 use tailcar::repair::operator::lane::lasts_until_resumed;
+use tailcar::repair::operator::order::JOBS_MAX;
 use tailcar::repair::operator::wire::{self, Entry, Outcome, Request, RequestFilter};
 
-use self::order::{Consent, Order};
-use self::privileged::{Copying, Deletion};
+use self::order::{Confirmation, Consent, Order};
 use crate::output::Format;
 use crate::target::Target;
 use crate::{Error, job_types, jobs, table};
@@ -65,8 +63,8 @@ impl Action {
             Self::Dismiss(jobs) => jobs.order(wire::Action::Dismiss, target).await?,
             Self::Cancel(jobs) => jobs.order(wire::Action::Cancel, target).await?,
             Self::RunNow(jobs) => jobs.order(wire::Action::RunNow, target).await?,
-            Self::Delete(deletion) => return deletion.run(target, format).await,
-            Self::Copy(copying) => return copying.run(target, format).await,
+            Self::Delete(deletion) => deletion.order(target).await?,
+            Self::Copy(copying) => copying.order(target).await?,
             Self::Pause { lane, minutes, until_resumed } => {
                 let pause = Request {
                     seconds: minutes.map(|minutes| u64::from(minutes) * 60),
@@ -183,6 +181,68 @@ impl WaitingJobs {
             names => selection.job_ids = Some(by_name(target, names).await?),
         }
         Ok(Order { selection, consent: self.consent, rate: None })
+    }
+}
+
+#[derive(Args)]
+pub struct Deletion {
+    /// The ids or keys of up to 1,000 jobs, or the ids of sent events. 32 or 64 hexadecimal digits are always an id.
+    #[arg(required = true)]
+    jobs: Vec<String>,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+impl Deletion {
+    async fn order(self, target: &Target) -> Result<Order, Error> {
+        if self.jobs.len() > JOBS_MAX {
+            return Err(format!("a single action is limited to {JOBS_MAX} jobs").into());
+        }
+        let mut job_ids = Vec::new();
+        for name in &self.jobs {
+            job_ids.push(id_to_delete(target, name).await?);
+        }
+        let selection = Request { job_ids: Some(job_ids), ..Request::new(wire::Action::Delete) };
+        Ok(Order { selection, consent: self.confirmation.into(), rate: None })
+    }
+}
+
+/// Resolves `name` as other subcommands do, but never takes a whole id for a key. A follow-up job often has another job's id as
+/// its key, and would be erased in that job's place once a deletion or retention has removed it.
+async fn id_to_delete(target: &Target, name: &str) -> Result<JobId, Error> {
+    let Ok(id) = name.to_ascii_lowercase().parse::<JobId>() else {
+        return Ok(jobs::resolve(target, name).await?.try_into()?);
+    };
+    let candidates = jobs::candidates(target, name).await?;
+    // A short id can also be the first half of a long one.
+    if candidates.iter().any(|found| found.starts_with(id.as_str())) {
+        return Ok(jobs::only(name, &candidates)?.try_into()?);
+    }
+    for other in candidates {
+        eprintln!(
+            "No job has the id {name}. It is the key of {other}, which was left alone: check that job with `tailcar show`, and \
+             delete it by its id."
+        );
+    }
+    Ok(id)
+}
+
+#[derive(Args)]
+pub struct Copying {
+    /// The job's id, id prefix or key.
+    job: String,
+    /// The copy's full payload, as a JSON object. Defaults to the original's payload.
+    #[arg(long, value_name = "JSON")]
+    payload: Option<String>,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+impl Copying {
+    async fn order(self, target: &Target) -> Result<Order, Error> {
+        let job_ids = Some(by_name(target, &[self.job]).await?);
+        let selection = Request { job_ids, payload: self.payload, ..Request::new(wire::Action::Copy) };
+        Ok(Order { selection, consent: self.confirmation.into(), rate: None })
     }
 }
 

@@ -9,7 +9,7 @@ use axum::body::to_bytes;
 use axum::http::{self, Request, header};
 use reqwest::Response;
 use serde_json::Value;
-use tailcar::repair::operator::ReportWithNotes;
+use tailcar::repair::operator::Permission;
 use tailcar::repair::operator::wire::{self, Report};
 use tower::ServiceExt;
 use tracing::Level;
@@ -63,12 +63,16 @@ impl Target {
     }
 
     pub async fn act(&self, request: &wire::Request) -> Result<Report, Error> {
-        Ok(self.act_with_notes(request).await?.report)
-    }
-
-    pub async fn act_with_notes(&self, request: &wire::Request) -> Result<ReportWithNotes, Error> {
-        let response =
-            self.post("/v1/pipeline/actions", "application/json", &serde_json::to_string(request)?).await?;
+        let (path, content_type, body) =
+            ("/v1/pipeline/actions", "application/json", serde_json::to_string(request)?);
+        let response = match self {
+            Self::Stack(stack) => stack.post(path, content_type, &body).await?,
+            // The person has logged in to the database, so its owner may delete and copy here, unlike in a console.
+            Self::Database(routes) => {
+                let post = Request::post(path).header(header::CONTENT_TYPE, content_type);
+                call(routes, post.extension(Permission::of_command()).body(body)?).await?
+            }
+        };
         Ok(serde_json::from_str(&checked(response).await?.text().await?)?)
     }
 

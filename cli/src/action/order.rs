@@ -31,22 +31,28 @@ pub struct Consent {
     all: bool,
 }
 
+impl From<Confirmation> for Consent {
+    fn from(confirmation: Confirmation) -> Self {
+        Self { confirmation, all: false }
+    }
+}
+
 #[derive(Args)]
 pub struct Confirmation {
     /// The reason, for the audit log.
     #[arg(long, required_unless_present = "dry_run", value_parser = NonEmptyStringValueParser::new())]
-    pub why: Option<String>,
+    why: Option<String>,
     /// Skip the confirmation prompt.
     #[arg(long)]
-    pub yes: bool,
+    yes: bool,
     /// Print the preview without applying it.
     #[arg(long)]
-    pub dry_run: bool,
+    dry_run: bool,
 }
 
 impl Confirmation {
     /// Returns whether the user agrees, either with `--yes` or by answering a prompt that shows `preview`.
-    pub fn is_given(&self, preview: &str) -> Result<bool, Error> {
+    fn is_given(&self, preview: &str) -> Result<bool, Error> {
         if self.yes {
             return Ok(true);
         }
@@ -129,6 +135,7 @@ impl Order {
                 "jobs that become due in the meantime all start when it resumes, regardless of the rate"
             }
             Action::Redrive | Action::RunNow => "its jobs wait until it resumes",
+            Action::Copy => "the copy waits until it resumes",
             _ => return,
         };
         Destinations::read(target).await.warn_if_paused(preview.jobs.as_deref().unwrap_or_default(), effect);
@@ -152,10 +159,13 @@ impl Order {
             preview: Some(preview.action_id),
             why: self.consent.confirmation.why.clone(),
             rate_per_second: self.rate,
+            payload: self.selection.payload.clone(),
             ..Request::new(preview.action)
         };
         let report = act_and_print_notes(target, &request).await?;
-        let refused = table::left_alone(preview);
+        // The final report lacks the jobs that the preview has left out. With `--yes`, nobody has seen the preview's notes either.
+        let refused =
+            if self.consent.confirmation.yes { table::details(preview) } else { table::left_alone(preview) };
         if !refused.is_empty() {
             eprintln!("{refused}");
         }
@@ -171,7 +181,8 @@ impl Order {
         let (mut is_whole, mut last) = (true, total.done().len());
         loop {
             eprintln!("{} {} so far", total.done().len(), total.action.done());
-            let preview = target.act(&self.selection).await?;
+            // The first preview has shown the notes.
+            let preview = Report { notes: None, ..target.act(&self.selection).await? };
             if preview.done().len() + preview.with(Outcome::Stale).len() == 0 {
                 return Ok(is_whole);
             }
@@ -190,19 +201,24 @@ impl Order {
     }
 }
 
-/// Whether each job that `preview` leaves alone is already as the user wants it.
+/// Whether each job that `preview` leaves alone is already as the user wants it. A deletion or a copy has to reach every job.
 fn refuses_nothing(preview: &Report) -> bool {
+    if preview.action.needs_permission() {
+        return preview.left_alone().next().is_none();
+    }
     let refusals =
         [Outcome::AlreadyFinished, Outcome::ParentReleased, Outcome::ParentCancelled, Outcome::WaitsForParts];
     refusals.into_iter().all(|outcome| preview.with(outcome).is_empty())
 }
 
 /// Sends `request`, and prints the notes of its report. They go to standard error, so that a person sees them
-/// with `--yes` and with JSON output too.
+/// with `--yes` and with JSON output too. The notes of a deletion or a copy describe its result, so they stay in the report.
 async fn act_and_print_notes(target: &Target, request: &Request) -> Result<Report, Error> {
-    let answer = target.act_with_notes(request).await?;
-    for note in &answer.notes {
-        eprintln!("{}", table::plain(note));
+    let mut report = target.act(request).await?;
+    if !report.action.needs_permission() {
+        for note in report.notes.take().unwrap_or_default() {
+            eprintln!("{}", table::plain(&note));
+        }
     }
-    Ok(answer.report)
+    Ok(report)
 }

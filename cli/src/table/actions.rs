@@ -12,7 +12,7 @@ pub fn preview(report: &Report) -> String {
 }
 
 /// Formats the preview of an action on `wanted` jobs. Only the first few of those are listed, which are given in `described`.
-pub fn with_jobs(described: &[Value], wanted: usize, outcomes: &str) -> String {
+pub(super) fn with_jobs(described: &[Value], wanted: usize, outcomes: &str) -> String {
     let jobs = job_list(described, "");
     let jobs = match described.len() {
         0 => jobs,
@@ -24,7 +24,14 @@ pub fn with_jobs(described: &[Value], wanted: usize, outcomes: &str) -> String {
 
 /// Says how many jobs were changed, and lists those that were left unchanged.
 pub fn outcomes(report: &Report) -> String {
-    format!("{} {}\n{}", report.done().len(), report.action.done(), left_alone(report)).trim_end().to_owned()
+    format!("{} {}\n{}", report.done().len(), report.action.done(), details(report)).trim_end().to_owned()
+}
+
+/// Returns a line for each job that an action did not change, and for each note of its report.
+pub fn details(report: &Report) -> String {
+    let notes = report.notes.iter().flatten().map(|note| plain(note));
+    let lines = std::iter::once(left_alone(report)).chain(notes).filter(|line| !line.is_empty());
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Returns a line for each job that an action did not change, with the reason.

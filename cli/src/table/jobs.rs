@@ -211,7 +211,7 @@ pub(super) fn shortened(payload: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::table::with_jobs;
+    use crate::table::actions::with_jobs;
 
     #[test]
     fn search_shows_its_excerpts_and_advises_a_higher_limit_only_if_that_helps() {

@@ -12,7 +12,7 @@ mod logs;
 mod schedules;
 mod status;
 
-pub use actions::{left_alone, outcomes, preview, with_jobs};
+pub use actions::{details, left_alone, outcomes, preview};
 pub use events::{event, events};
 pub use jobs::{causes, job, jobs, progress};
 pub use layout::{ID_SHOWN, cell, plain};

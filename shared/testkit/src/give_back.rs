@@ -11,7 +11,9 @@ use tailcar::{DeadReason, Error};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClaimEnd {
     /// The job keeps its message, and is due after `wait`.
-    Waiting { wait: Duration },
+    Waiting {
+        wait: Duration,
+    },
     /// The job gets a new message when it is due.
     InOutbox,
     Dead,

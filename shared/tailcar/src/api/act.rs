@@ -8,11 +8,10 @@
 //!
 //! This module only turns JSON and forms into requests. `repair::operator` checks them and carries them out.
 
-mod privileged;
-
 use std::str::FromStr;
 
-use axum::extract::State;
+use axum::extract::{FromRequestParts, State};
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Extension, Form, Json};
 use serde::Deserialize;
@@ -23,13 +22,12 @@ use utoipa_axum::routes;
 
 use super::jobs::JobList;
 use super::page::address;
-use super::pages::{action, pause};
+use super::pages::{action, copy, pause};
 use super::{Problem, audit};
 use crate::job::JobId;
 use crate::repair::operator::order::JOBS_MAX;
-use crate::repair::operator::privileged::Permission;
 use crate::repair::operator::wire::{Action, Entry, Report, Request, RequestFilter};
-use crate::repair::operator::{self, Error, ReportWithNotes};
+use crate::repair::operator::{self, BadRequest, Error, Permission};
 
 /// A preview in JSON lists the ids of all affected jobs, but gives details for only this many. They fill about one screen of a
 /// terminal.
@@ -45,16 +43,20 @@ impl Caller {
     }
 }
 
+impl<S: Sync> FromRequestParts<S> for Permission {
+    type Rejection = !;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, !> {
+        Ok(parts.extensions.get().copied().unwrap_or_else(Self::of_host))
+    }
+}
+
 /// The routes that carry out actions. Each request needs a [`Caller`] as an extension.
 pub fn actions() -> OpenApiRouter<PgPool> {
     OpenApiRouter::new().routes(routes!(act_json)).route("/pipeline/actions", axum::routing::post(act_page))
 }
 
 /// Preview an action on jobs, carry out a preview, or pause or resume a destination
-///
-/// Where they are enabled, the actions `delete` and `copy` are accepted too. They take `job_ids` or `preview`, and `why`.
-/// A copy also takes `payload`, a string with JSON. The report of a redrive may also have `notes`, a list of
-/// warnings, for example about jobs that have been copied.
 #[utoipa::path(post, path = "/v1/pipeline/actions", request_body = Request, responses((status = 200, body = Report), (status = 400)))]
 async fn act_json(
     State(db): State<PgPool>,
@@ -62,15 +64,11 @@ async fn act_json(
     permission: Permission,
     Json(request): Json<Value>,
 ) -> Result<Response, Problem> {
-    if let Some(request) = operator::privileged::Request::read(&request).map_err(Error::from)? {
-        return Ok(Json(privileged::json(&db, permission, caller, request).await?).into_response());
-    }
     let request = signed(operator::read(&request).map_err(Error::from)?, caller)?;
     if request.action == Action::Inspect {
         return Ok(Json(operator::answer_trusted(&db, &json!(request)).await?).into_response());
     }
-    let mut answer = operator::act_with_notes(&db, request).await?;
-    let report = &mut answer.report;
+    let mut report = operator::act(&db, permission, request).await?;
     if report.dry_run {
         let first: Vec<_> = report.done().iter().take(DESCRIBED_MAX).map(Entry::name).collect();
         // A failure to read the jobs' details is ignored. The preview has their ids anyway, and an error here would keep the
@@ -78,7 +76,7 @@ async fn act_json(
         let list = JobList::of_ids(&db, &first).await.ok();
         report.jobs = list.map(|list| list.jobs.iter().map(|job| json!(job)).collect());
     }
-    Ok(Json(answer).into_response())
+    Ok(Json(report).into_response())
 }
 
 /// Adds the verified caller to a request. An action on jobs takes two requests: one without `preview` is made a dry run, and only
@@ -89,7 +87,8 @@ fn signed(request: Request, Caller(who): Caller) -> Result<Request, Problem> {
             "omit {name}: the caller comes from the signature, and a request without a preview id is a dry run"
         )));
     }
-    let dry_run = (!request.action.is_about_destination()).then_some(request.preview.is_none());
+    let has_choice = !request.action.is_about_destination() && !request.action.needs_permission();
+    let dry_run = has_choice.then_some(request.preview.is_none());
     Ok(Request { who: Some(who), dry_run, ..request })
 }
 
@@ -145,6 +144,7 @@ impl Fields {
             seconds: minutes.map_err(Problem::bad_request)?.map(|minutes| u64::from(minutes) * 60),
             until_resumed: until_resumed.then_some(true),
             rate_per_second: self.number("rate_per_second")?,
+            payload: self.text("payload"),
             ..Request::new(action)
         };
         if action.is_about_destination() {
@@ -183,16 +183,30 @@ async fn act_page(
     if let Some(action_id) = audit::first_confirmation(&db, fields.number("preview")?).await? {
         return Ok(to_result(action_id));
     }
-    if let Ok(action) = operator::privileged::Action::deserialize(json!(fields.get("action"))) {
-        return privileged::page(&db, permission, caller, action, &fields).await;
-    }
     let request = signed(fields.request()?, caller)?;
     if let Some(form) = pause::form_if_outdated(&db, &request, fields.get("pause_in_force")).await? {
         return Ok(form.into_response());
     }
-    let ReportWithNotes { report, notes } = operator::act_with_notes(&db, request).await?;
+    // Before the preview of a copy, the operator gets an editor in which to correct the payload.
+    let (original, payload) =
+        (fields.get("job_id").filter(|_| request.action == Action::Copy), fields.get("payload"));
+    if let Some(job_id) = original {
+        permission.require(&db).await?;
+        if payload.is_none()
+            && let Some(editor) = copy::editor_for_stored(&db, job_id).await?
+        {
+            return Ok(editor.into_response());
+        }
+    }
+    let report = match (operator::act(&db, permission, request).await, original.zip(payload)) {
+        // The editor is shown again with the error, because an error page would lose what was typed.
+        (Err(Error::BadRequest(BadRequest(error))), Some((job_id, typed))) => {
+            return Ok(copy::editor(job_id, typed, Some(&error)).into_response());
+        }
+        (report, _) => report?,
+    };
     if report.dry_run {
-        return Ok(action::preview(&db, &report, &notes).await.into_response());
+        return Ok(action::preview(&db, &report, payload).await.into_response());
     }
     Ok(to_first_result(&db, &fields, report.action_id).await)
 }

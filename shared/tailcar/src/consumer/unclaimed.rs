@@ -25,7 +25,9 @@ pub(super) async fn sort<'d>(
     let rows = rows.fetch_all(db).fault_point("unclaimed::sort").await?;
     let mut sorted: Vec<_> = deliveries.iter().zip(rows).collect();
     sorted.sort_by_key(|(_, row)| row.turn);
-    Ok(sorted.into_iter().map(|(delivery, row)| (*delivery, Needs::parse(&row.needs))).collect())
+    let known = sorted.into_iter().map(|(delivery, row)| Some((*delivery, Needs::parse(&row.needs)?)));
+    let unknown = || sqlx::Error::Decode("tailcar_sort_batch returned an unknown need".into());
+    Ok(known.collect::<Option<Vec<_>>>().ok_or_else(unknown)?)
 }
 
 /// Has the relay send a new message for each job, and returns what to do with the old ones. A claim without a lease does that.

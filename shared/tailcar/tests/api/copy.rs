@@ -6,7 +6,7 @@ use tailcar::job::JobStatus;
 use tailcar::{Job, JobId, JobType};
 use testkit::jobs::{claimed, put_in_state, queued_job, redrive, row};
 
-use super::privileged::{admitted, confirmation, count, keyed, limit, report};
+use super::delete_and_copy::{admitted, confirmation, count, keyed, limit, report};
 use super::{dead, execute};
 
 pub async fn preview(db: &PgPool, id: &JobId) -> Value {

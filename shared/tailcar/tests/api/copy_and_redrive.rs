@@ -9,7 +9,7 @@ use testkit::jobs::put_in_state;
 use testkit::locks::wait_for_waiting;
 
 use super::copy::{copy, preview};
-use super::privileged::{confirmation, count, keyed, report, submit};
+use super::delete_and_copy::{confirmation, count, keyed, report, submit};
 use super::{dead, execute, get, read};
 
 fn by_filter() -> Value {

@@ -13,7 +13,7 @@ use tailcar::repair::dead_letter::decide::{Decision, Mismatch, SPACING, decide};
 use tailcar::{JobId, JobType};
 use testkit::jobs::{LEASE, claimed, put_in_state, queued_job, redrive, state_of};
 
-use super::privileged::{admitted, confirmation, count, keyed, limit, report, send};
+use super::delete_and_copy::{admitted, confirmation, count, keyed, limit, report, send};
 use super::{UNKNOWN, dead, execute, read};
 
 async fn preview(db: &PgPool, job_ids: &[&JobId]) -> Value {

@@ -6,7 +6,7 @@ use sqlx::PgPool;
 use sqlx::postgres::PgPoolOptions;
 use tailcar::{NewEvent, publish_traced};
 
-use super::privileged::{confirmation, count, keyed, report, submit};
+use super::delete_and_copy::{confirmation, count, keyed, report, submit};
 use super::{UNKNOWN, begin_for_good, execute, get, read};
 
 const SEND: &str = "update integration_event set status = 'PUBLISHED', published_at = now()";

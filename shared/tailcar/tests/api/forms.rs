@@ -8,7 +8,7 @@ use sqlx::PgPool;
 use tailcar::job::JobStatus;
 use testkit::jobs::{put_in_state, queued_job, redrive, state_of};
 
-use super::privileged::{admitted, confirmation, count, keyed, limit, preview_in, report, submit};
+use super::delete_and_copy::{admitted, confirmation, count, keyed, limit, preview_in, report, submit};
 use super::{SUCCEED, act, app, dead, execute, get, read};
 
 const CARRIED_OUT: &str = "operator_action where not dry_run";

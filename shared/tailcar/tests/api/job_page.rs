@@ -7,7 +7,7 @@ use tailcar::{JobId, JobType, NewJob};
 use testkit::jobs::{DESTINATION, new_job, queued, row};
 
 use super::copy::copy;
-use super::privileged::submit;
+use super::delete_and_copy::submit;
 use super::{dead, execute, get, read};
 
 /// The most that a function may respond with.

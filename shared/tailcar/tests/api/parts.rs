@@ -4,9 +4,9 @@ use axum::http::{Request, StatusCode, header};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::monitor::{Gauges, gauges};
-use tailcar::repair::operator::privileged::Permission;
+use tailcar::repair::operator::Permission;
 
-use super::privileged::{preview_in, submit};
+use super::delete_and_copy::{preview_in, submit};
 use super::{answer, execute, get, read, rows_read};
 
 const RELEASE: &str = "select tailcar_admit('import')";

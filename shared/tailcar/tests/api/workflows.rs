@@ -9,7 +9,7 @@ use tailcar::workflow::{Starter, Workflows, conflict};
 use tailcar::{Failure, JobId, JobType, NewJob};
 use testkit::HandlerKit;
 
-use super::privileged::{confirmation, report};
+use super::delete_and_copy::{confirmation, report};
 use super::read;
 
 const REVIEW: JobType = JobType::new("review");

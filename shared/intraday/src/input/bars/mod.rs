@@ -96,11 +96,6 @@ impl FoundBars {
         }
         self.bars = self.bars.split_off(&from);
     }
-
-    /// Whether a row that may be of this minute was left out.
-    pub fn lacks_rows(&self, start: DateTime<Utc>) -> bool {
-        self.rejected.contains(&None) || self.rejected.contains(&Some(start))
-    }
 }
 
 /// The digest of a minute's canonical content: bars ordered by symbol, numbers without trailing zeros.

@@ -1,7 +1,5 @@
 //! The pages that show the preview of an operator's action, and its result.
 
-pub mod privileged;
-
 use axum::extract::{Path, State};
 use maud::{Markup, html};
 use serde::Deserialize;
@@ -15,33 +13,31 @@ use crate::api::format::{caller, label, outcome, plural};
 use crate::api::jobs::JobList;
 use crate::api::page::address;
 use crate::api::{Problem, page, pipeline};
+use crate::repair::operator::inspect::beginning;
+use crate::repair::operator::notes_on_result;
 use crate::repair::operator::order::JOBS_MAX;
 use crate::repair::operator::wire::{Action, Entry, Outcome, Report};
-use crate::repair::operator::{self, notes_on_result};
 
 /// The result of an action, as the audit log has recorded it, with the present state of its jobs or its destination.
 pub async fn show(State(db): State<PgPool>, Path(action_id): Path<i64>) -> Result<Markup, Problem> {
     let unknown = || Problem::not_found(format!("No operator has carried out an action {action_id}."));
     let Recorded { action, acted_at, who, why, destination, result } =
         audit::recorded(&db, action_id).await?.ok_or_else(unknown)?;
-    let report =
-        json!({ "action": action, "action_id": action_id, "dry_run": false, "result": result, "notes": [] });
-    let outcome = match (Report::deserialize(&report), destination) {
-        (Ok(report), Some(name)) => of_destination(&db, &name, &report).await?,
-        (Ok(report), None) => of_jobs(&db, &report, &notes_on_result(&db, &report).await?).await,
-        (Err(_), _) => {
-            let mut report = operator::privileged::Report::deserialize(&report).map_err(|_| unknown())?;
-            report.notes = operator::privileged::notes::advice(&report);
-            privileged::of_report(&db, &report, None).await
-        }
+    let report = json!({ "action": action, "action_id": action_id, "dry_run": false, "result": result });
+    let mut report = Report::deserialize(&report).map_err(|_| unknown())?;
+    let outcome = if let Some(name) = destination {
+        of_destination(&db, &name, &report).await?
+    } else {
+        report.notes = Some(notes_on_result(&db, &report).await?);
+        of_jobs(&db, &report, None).await
     };
     let body = html! { (outcome) p.quiet.text { "Requested by " (caller(&who)) " at " (absolute(acted_at)) ": " (why) } };
     Ok(live(&label(&action), pipeline::now(&db).await?, &body))
 }
 
-/// Renders the page that asks an operator to confirm the dry run `report`.
-pub async fn preview(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
-    page(&label(report.action.as_str()), &of_jobs(db, report, notes).await)
+/// Renders the page that asks an operator to confirm the dry run `report`. A copy's form has to send its `payload` again.
+pub async fn preview(db: &PgPool, report: &Report, payload: Option<&str>) -> Markup {
+    page(&label(report.action.as_str()), &of_jobs(db, report, payload).await)
 }
 
 async fn of_destination(db: &PgPool, name: &str, report: &Report) -> Result<Markup, Problem> {
@@ -58,8 +54,9 @@ async fn of_destination(db: &PgPool, name: &str, report: &Report) -> Result<Mark
     Ok(result(tone, &title, &html! { @if let Some(pause) = in_force { p.text { (pause) } } }))
 }
 
-fn effect(action: Action) -> &'static str {
-    match action {
+/// Says what an action does. For a deletion or a copy that depends on the jobs, so the report's notes say it.
+fn effect(action: Action) -> Option<&'static str> {
+    Some(match action {
         Action::Redrive => {
             "A redriven job runs again, with its attempts reset. If it has a checkpoint, it resumes there."
         }
@@ -68,12 +65,12 @@ fn effect(action: Action) -> &'static str {
         Action::RunNow => {
             "Each job becomes due immediately, but still waits for any pause to end and for its turn in a group."
         }
-        Action::Inspect | Action::Pause | Action::Resume => "",
-    }
+        Action::Inspect | Action::Delete | Action::Copy | Action::Pause | Action::Resume => return None,
+    })
 }
 
 /// Renders an action on jobs: for a dry run a form to confirm it, and otherwise the result.
-async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
+async fn of_jobs(db: &PgPool, report: &Report, payload: Option<&str>) -> Markup {
     let (action, done, affected) =
         (report.action.as_str(), outcome(&report.action.done().to_string()), report.done());
     let jobs = plural(affected.len(), "job");
@@ -82,24 +79,38 @@ async fn of_jobs(db: &PgPool, report: &Report, notes: &[String]) -> Markup {
     } else {
         format!("{} {jobs}", label(action))
     };
+    let effect = effect(report.action);
     let notes = html! {
-        @for note in notes { p.text { (note) } }
-        @if affected.len() >= JOBS_MAX { p { "This is the limit for one action. Repeat it for the remaining jobs." } }
+        @for note in report.notes.iter().flatten() { p.text { (note) } }
+        @if effect.is_some() && affected.len() >= JOBS_MAX { p { "This is the limit for one action. Repeat it for the remaining jobs." } }
     };
     let mut skipped = Vec::new();
     for (name, entries) in report.left_alone() {
         skipped
             .push((outcome(&name.to_string()), listing(db, entries.iter().map(Entry::name).collect()).await));
     }
-    let listing = listing(db, affected.iter().map(Entry::name).collect()).await;
+    let shown: &[Entry] = match (report.action, report.dry_run) {
+        (Action::Copy, false) => report.with(Outcome::Created),
+        (Action::Delete, false) => &[],
+        _ => affected,
+    };
+    let listing = listing(db, shown.iter().map(Entry::name).collect()).await;
     html! {
         @if affected.is_empty() {
-            (result("info", &format!("No jobs {done}"), &html! { p { "The action would not change any selected job." } (notes) }))
+            (result("info", &format!("No jobs {done}"), &html! {
+                @if effect.is_some() { p { "The action would not change any selected job." } }
+                (notes)
+            }))
         } @else if report.dry_run {
             h1 { (command) "?" }
             (confirmation(action, &command, &html! {
-                p { (effect(report.action)) " Nothing has happened yet. Only the jobs listed below will be changed." }
+                @if let Some(effect) = effect {
+                    p { (effect) " Nothing has happened yet. Only the jobs listed below will be changed." }
+                } @else {
+                    p { "Nothing has happened yet." }
+                }
                 (notes)
+                @if let Some(payload) = payload { pre { (beginning(payload)) } input type="hidden" name="payload" value=(payload); }
                 @if report.action == Action::Redrive && affected.len() > 1 {
                     label.field {
                         span {

@@ -9,8 +9,8 @@ use super::pieces::{absolute, action_buttons, job_link, live, relative};
 use crate::api::events::{Event, EventFilter, EventList, unknown_event};
 use crate::api::page::{address, keyed_table};
 use crate::api::{Problem, pipeline};
+use crate::repair::operator::Permission;
 use crate::repair::operator::inspect::beginning;
-use crate::repair::operator::privileged::Permission;
 
 /// Returns the address of the list of events in which `parameter`, a field of [`EventFilter`], has this value.
 pub(super) fn link(parameter: &str, value: &str) -> String {

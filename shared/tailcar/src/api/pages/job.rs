@@ -20,8 +20,8 @@ use crate::api::workers::{Worker, Workers};
 use crate::api::{Problem, causes, pipeline};
 use crate::job::{JobId, JobState};
 use crate::monitor::gauges;
+use crate::repair::operator::Permission;
 use crate::repair::operator::inspect::{self, beginning, indented, with_payload_as_text};
-use crate::repair::operator::privileged::Permission;
 use crate::repair::operator::released;
 
 /// The most entries of the audit log that `repair::operator::inspect` returns for one job.

@@ -18,7 +18,7 @@ use crate::api::state::{BY_URGENCY, Counts, is_history};
 use crate::api::{Problem, pipeline};
 use crate::job::JobState;
 use crate::monitor::gauges;
-use crate::repair::operator::privileged::Permission;
+use crate::repair::operator::Permission;
 
 pub async fn show(
     State(db): State<PgPool>,

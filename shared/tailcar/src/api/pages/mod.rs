@@ -9,6 +9,7 @@ pub mod action;
 mod audit;
 mod cause;
 mod chart;
+pub mod copy;
 mod destinations;
 mod events;
 mod groups;

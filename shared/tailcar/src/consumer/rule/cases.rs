@@ -48,7 +48,7 @@ fn run(name: &str, steps: &str) {
             }
             [verb @ ("may" | "may-not"), needs] => {
                 assert_eq!(
-                    invocation.has_time_for(Needs::parse(needs), time),
+                    invocation.has_time_for(Needs::parse(needs).unwrap(), time),
                     verb == "may",
                     "{name}: {step}"
                 );

@@ -35,12 +35,12 @@ pub(super) enum Needs {
 }
 
 impl Needs {
-    /// A word that a later release has added is read as the strictest need.
-    pub(super) fn parse(word: &str) -> Self {
+    pub(super) fn parse(word: &str) -> Option<Self> {
         match word {
-            "nothing" => Self::Nothing,
-            "process" => Self::Process,
-            _ => Self::Invocation,
+            "nothing" => Some(Self::Nothing),
+            "process" => Some(Self::Process),
+            "invocation" => Some(Self::Invocation),
+            _ => None,
         }
     }
 }

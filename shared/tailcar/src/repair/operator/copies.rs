@@ -10,7 +10,6 @@
 //! A redrive runs a dead job that has a duplicate only if the operator names that job instead of selecting it by a filter. The
 //! redrive's preview (its dry run) then warns of the duplicate.
 
-use serde::{Deserialize, Serialize};
 use sqlx::{PgConnection, PgExecutor, PgPool};
 
 use super::order::{Order, Selection};
@@ -40,16 +39,6 @@ pub(super) struct Duplicate {
     is_its_copy: bool,
     /// The duplicate's state, or `None` once it has been deleted, by hand or at the end of its retention.
     state: Option<String>,
-}
-
-/// A [`Report`] with notes, which are sentences for the operator.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct ReportWithNotes {
-    #[serde(flatten)]
-    pub report: Report,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub notes: Vec<String>,
 }
 
 /// Returns the duplicates of the jobs `job_ids`, newest first: the jobs that do the same work, because an operator has copied one
@@ -125,6 +114,11 @@ pub(super) async fn notes_on_redrive(
     notes(db, &job_ids, advice).await
 }
 
+/// Returns the warnings for the preview of a copy, which name the jobs that do the original's work already.
+pub(super) async fn notes_on_copy(db: &PgPool, preview: &Report) -> Result<Vec<String>, Error> {
+    notes(db, &ids_with(preview, Outcome::Copied), "Another copy would repeat the job's work.").await
+}
+
 /// Returns the warnings for an action that has carried out a preview. They name the duplicates for which a redrive skipped jobs.
 pub(super) async fn notes_on_result(db: &PgPool, report: &Report) -> Result<Vec<String>, Error> {
     if report.action != Action::Redrive || report.with(Outcome::Changed).is_empty() {
@@ -139,7 +133,7 @@ fn ids_with(report: &Report, outcome: Outcome) -> Vec<String> {
 
 /// Returns a sentence for each job that does the same work as one of `job_ids` because of copying, followed by `advice`. If there
 /// is no such job, it returns nothing.
-pub(super) async fn notes(db: &PgPool, job_ids: &[String], advice: &str) -> Result<Vec<String>, Error> {
+async fn notes(db: &PgPool, job_ids: &[String], advice: &str) -> Result<Vec<String>, Error> {
     let found = duplicates(db, Some(job_ids)).await?;
     let named = found.iter().take(NAMED_MAX).map(|Duplicate { job_id, duplicate_id, is_its_copy, state }| {
         let relation = if *is_its_copy {

@@ -68,6 +68,7 @@ pub async fn pause(
         action_id: row.action_id,
         dry_run: false,
         result: row.result.0,
+        notes: None,
         jobs: None,
     })
 }
@@ -124,6 +125,7 @@ pub async fn resume(db: impl PgExecutor<'_>, order: &LaneOrder) -> Result<Report
         action_id: row.action_id,
         dry_run: false,
         result: row.result.0,
+        notes: None,
         jobs: None,
     })
 }

@@ -6,10 +6,11 @@
 //!
 //! `wire` has the types of requests and reports, and `request` validates a request. An action on jobs then becomes an `Order`:
 //! `order` opens the transaction, `select` finds and locks the jobs, and the action's own module, such as `redrive`, changes
-//! them. `lane` pauses and resumes destinations, and `privileged` deletes and copies jobs.
+//! them. `lane` pauses and resumes destinations, and `delete_and_copy` leaves the whole of an order to an SQL function.
 
 pub mod cancel;
 mod copies;
+mod delete_and_copy;
 pub mod dismiss;
 mod filter;
 mod hazards;
@@ -18,7 +19,7 @@ mod key_order;
 pub mod lane;
 pub mod order;
 mod parents;
-pub mod privileged;
+mod permission;
 pub mod redrive;
 pub(crate) mod released;
 mod request;
@@ -39,7 +40,7 @@ use self::smoke::SmokeRequest;
 use self::wire::{Action, Report, Request};
 use crate::process::function::is_watched;
 
-pub use copies::ReportWithNotes;
+pub use permission::Permission;
 pub use request::{BadRequest, OperatorRequest, read};
 
 const ONLY_DRY_RUNS: &str =
@@ -77,28 +78,24 @@ pub(crate) async fn answer_trusted(db: &PgPool, request: &Value) -> Result<Value
     if let Ok(request) = SmokeRequest::deserialize(request) {
         return Ok(smoke::answer(db, request).await?);
     }
-    if let Some(request) = privileged::Request::read(request)? {
-        return Ok(json!(privileged::act(db, privileged::Permission::of_host(), &request).await?));
-    }
     let request = read(request)?;
     match OperatorRequest::of(request.clone())? {
         OperatorRequest::Inspect { job_ids } => inspect_jobs(db, &job_ids).await,
-        _ => Ok(json!(act_with_notes(db, request).await?)),
+        _ => Ok(json!(act(db, Permission::of_host(), request).await?)),
     }
 }
 
 /// Carries out an operator's request to change jobs, or to pause or resume a destination. For a dry run it only reports what
 /// would change.
-pub async fn act(db: &PgPool, request: Request) -> Result<Report, Error> {
-    Ok(act_with_notes(db, request).await?.report)
-}
-
-pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<ReportWithNotes, Error> {
+pub(crate) async fn act(db: &PgPool, permission: Permission, request: Request) -> Result<Report, Error> {
     let (action, who) = (request.action, request.who.clone());
+    if action.needs_permission() {
+        permission.require(db).await?;
+    }
     let request = OperatorRequest::of(request)?;
     refuse_unknown_preview(db, &request).await?;
     refuse_rate_during_pause(db, &request).await?;
-    let report = match &request {
+    let mut report = match &request {
         OperatorRequest::Inspect { .. } => {
             return Err(BadRequest("inspect changes nothing".to_owned()).into());
         }
@@ -106,6 +103,10 @@ pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<Repo
         OperatorRequest::Dismiss { order } => dismiss::dismiss(db, order).await?.of(action),
         OperatorRequest::Cancel { order } => cancel::cancel(db, order).await?.of(action),
         OperatorRequest::RunNow { order } => run_now::run_now(db, order).await?.of(action),
+        OperatorRequest::Delete { order } => delete_and_copy::delete(db, order).await?,
+        OperatorRequest::Copy { order, payload } => {
+            delete_and_copy::copy(db, order, payload.as_deref()).await?
+        }
         OperatorRequest::Pause { order, duration } => lane::pause(db, order, *duration).await?,
         OperatorRequest::Resume { order } => lane::resume(db, order).await?,
     };
@@ -119,13 +120,18 @@ pub(crate) async fn act_with_notes(db: &PgPool, request: Request) -> Result<Repo
         OperatorRequest::Dismiss { .. } | OperatorRequest::Cancel { .. } if report.dry_run => {
             notes_on_removal(db, &report).await
         }
+        OperatorRequest::Delete { .. } if report.dry_run => parents::notes(db, &report).await,
+        OperatorRequest::Copy { .. } if report.dry_run => copies::notes_on_copy(db, &report).await,
         _ => Ok(vec![]),
     };
     // If the notes cannot be read, a dry run fails, since it must not lack its warnings. A real action succeeds without them: its
     // jobs have been changed, and an error would suggest that they have not.
     let mut notes = if report.dry_run { notes? } else { notes.unwrap_or_default() };
     notes.extend(parents::advice(&report));
-    Ok(ReportWithNotes { report, notes })
+    if !notes.is_empty() {
+        report.notes.get_or_insert_default().extend(notes);
+    }
+    Ok(report)
 }
 
 async fn notes_on_redrive(db: &PgPool, order: &Order, report: &Report) -> Result<Vec<String>, crate::Error> {
@@ -148,6 +154,9 @@ async fn notes_on_removal(db: &PgPool, preview: &Report) -> Result<Vec<String>, 
 /// Returns the notes for the page with the result of an action.
 #[cfg(feature = "_pages")]
 pub(crate) async fn notes_on_result(db: &PgPool, report: &Report) -> Result<Vec<String>, crate::Error> {
+    if report.action.needs_permission() {
+        return Ok(delete_and_copy::advice(report));
+    }
     Ok(copies::notes_on_result(db, report).await?.into_iter().chain(parents::advice(report)).collect())
 }
 
@@ -157,9 +166,8 @@ async fn refuse_unknown_preview(db: &PgPool, request: &OperatorRequest) -> Resul
         OperatorRequest::Dismiss { order } => (Action::Dismiss, order),
         OperatorRequest::Cancel { order } => (Action::Cancel, order),
         OperatorRequest::RunNow { order } => (Action::RunNow, order),
-        OperatorRequest::Inspect { .. } | OperatorRequest::Pause { .. } | OperatorRequest::Resume { .. } => {
-            return Ok(());
-        }
+        // The SQL functions that delete and copy check their previews themselves, and the other actions have none.
+        _ => return Ok(()),
     };
     let Selection::Preview(id) = order.selection else { return Ok(()) };
     match select::previewed(db, action, id).await? {

@@ -91,7 +91,7 @@ impl<O: JobOutcome> OrderReport<O> {
     /// Returns the report that is sent to the operator, with the jobs grouped by outcome.
     pub fn of(&self, action: Action) -> Report {
         let result = by_group(&self.outcomes, &self.changed, &self.over_limit);
-        Report { action, action_id: self.action_id, dry_run: self.dry_run, result, jobs: None }
+        Report { action, action_id: self.action_id, dry_run: self.dry_run, result, notes: None, jobs: None }
     }
 }
 

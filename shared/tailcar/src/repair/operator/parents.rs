@@ -49,13 +49,13 @@ pub(super) async fn notes(db: &PgPool, preview: &Report) -> Result<Vec<String>, 
     Ok(match preview.action {
         Action::Cancel => [about_parts(db, &job_ids).await?, about_release(db, &job_ids).await?].concat(),
         Action::Redrive => about_parts(db, &job_ids).await?,
-        Action::Dismiss => about_release(db, &job_ids).await?,
+        Action::Dismiss | Action::Delete => about_release(db, &job_ids).await?,
         _ => Vec::new(),
     })
 }
 
 /// Returns a sentence for each parent that would stop waiting for some of `job_ids`, if they were cancelled, dismissed or deleted.
-pub(super) async fn about_release(db: &PgPool, job_ids: &[&str]) -> Result<Vec<String>, Error> {
+async fn about_release(db: &PgPool, job_ids: &[&str]) -> Result<Vec<String>, Error> {
     let parents = sqlx::query!(
         r#"
         -- parents::about_release

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::lane::LaneOrder;
 use super::order::{Filter, JOBS_MAX, Order, Selection};
 use super::wire::{Action, Request, RequestFilter};
-use crate::job::{JobId, JobState};
+use crate::job::{JobId, JobState, PAYLOAD_BYTES_MAX};
 
 /// The most jobs that one inspection shows.
 const INSPECTED_MAX: usize = 100;
@@ -16,6 +17,8 @@ const INSPECTED_MAX: usize = 100;
 const LIMIT_DEFAULT: u32 = 100;
 /// The longest pause that ends by itself.
 const PAUSE_MAX: Duration = Duration::from_hours(7 * 24);
+/// The longest text of a copy's payload. This is more than the database accepts, since the text may be indented.
+const PAYLOAD_TEXT_BYTES_MAX: usize = 4 * PAYLOAD_BYTES_MAX;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum OperatorRequest {
@@ -33,6 +36,10 @@ pub enum OperatorRequest {
     Cancel { order: Order },
     /// Make jobs that wait for a later time due at once.
     RunNow { order: Order },
+    /// Remove finished jobs with their data.
+    Delete { order: Order },
+    /// Enqueue a job's work again, with `payload` or else with its own.
+    Copy { order: Order, payload: Option<String> },
     /// Keep the jobs of a destination from starting for `duration`, or else until it is resumed.
     Pause { order: LaneOrder, duration: Option<Duration> },
     /// End a destination's pause.
@@ -55,13 +62,18 @@ impl OperatorRequest {
     }
 
     pub(super) fn of(request: Request) -> Result<Self, BadRequest> {
+        check_payload(&request)?;
         if request.action.is_about_destination() {
             require(rules_for_destination(&request))?;
+        } else if request.action.needs_permission() {
+            require(rules_for_delete_and_copy(&request))?;
         } else {
             let of_filter = request.filter.iter().flat_map(|filter| rules_for_filter(filter, request.action));
             require(rules_for_jobs(&request).into_iter().chain(of_filter))?;
         }
-        let (job_ids, dry_run) = (request.job_ids.unwrap_or_default(), request.dry_run == Some(true));
+        let dry_run =
+            request.dry_run.unwrap_or(request.action.needs_permission() && request.preview.is_none());
+        let job_ids = request.job_ids.unwrap_or_default();
         let selection = match (request.filter, request.preview) {
             (Some(filter), _) => Selection::Filter {
                 filter: filter.into(),
@@ -84,6 +96,8 @@ impl OperatorRequest {
             Action::Dismiss => Self::Dismiss { order },
             Action::Cancel => Self::Cancel { order },
             Action::RunNow => Self::RunNow { order },
+            Action::Delete => Self::Delete { order },
+            Action::Copy => Self::Copy { order, payload: request.payload },
             Action::Pause => Self::Pause { order: lane, duration: request.seconds.map(Duration::from_secs) },
             Action::Resume => Self::Resume { order: lane },
         })
@@ -137,6 +151,46 @@ fn rules_for_jobs(request: &Request) -> [Rule; 9] {
     ]
 }
 
+fn rules_for_delete_and_copy(request: &Request) -> [Rule; 5] {
+    let Request { action, job_ids, preview, why, who, .. } = request;
+    let has_other_field = request.filter.is_some()
+        || request.limit.is_some()
+        || request.rate_per_second.is_some()
+        || request.destination.is_some()
+        || request.seconds.is_some()
+        || request.until_resumed.is_some()
+        || request.dry_run.is_some();
+    let ids_max = if *action == Action::Copy { 1 } else { JOBS_MAX };
+    [
+        (!has_other_field, "delete and copy accept only job_ids, preview, payload, who and why"),
+        (job_ids.is_some() != preview.is_some(), "pass either job_ids or preview"),
+        (
+            job_ids.as_ref().is_none_or(|ids| (1..=ids_max).contains(&ids.len())),
+            "job_ids must contain 1 to 1000 ids, or exactly one for copy",
+        ),
+        (is_line(who.as_deref()), "who must be a single line of text"),
+        (
+            is_line(why.as_deref()) || preview.is_none() && why.as_deref().is_none_or(str::is_empty),
+            "why must be a single line of text",
+        ),
+    ]
+}
+
+fn check_payload(request: &Request) -> Result<(), BadRequest> {
+    let Some(text) = &request.payload else { return Ok(()) };
+    require([
+        (request.action == Action::Copy, "payload applies only to copy"),
+        (
+            text.len() <= PAYLOAD_TEXT_BYTES_MAX,
+            "payload exceeds 1 MiB; store the data elsewhere and pass a reference",
+        ),
+    ])?;
+    // The payload is parsed here, because the database's error would not say where in the JSON the mistake is.
+    serde_json::from_str::<IgnoredAny>(text)
+        .map(|_| ())
+        .map_err(|error| BadRequest(format!("payload is not valid JSON: {error}")))
+}
+
 fn rules_for_destination(request: &Request) -> [Rule; 7] {
     let Request {
         action,
@@ -151,6 +205,7 @@ fn rules_for_destination(request: &Request) -> [Rule; 7] {
         why,
         who,
         dry_run,
+        ..
     } = request;
     let selects = job_ids.is_some() || filter.is_some() || limit.is_some() || preview.is_some();
     [
@@ -176,12 +231,12 @@ fn rules_for_destination(request: &Request) -> [Rule; 7] {
     ]
 }
 
-pub(super) fn is_line(text: Option<&str>) -> bool {
+fn is_line(text: Option<&str>) -> bool {
     text.is_some_and(|text| !text.trim().is_empty() && !text.contains(char::is_control))
 }
 
 /// Fails if any rule is broken, with the messages of all broken rules.
-pub(super) fn require(rules: impl IntoIterator<Item = Rule>) -> Result<(), BadRequest> {
+fn require(rules: impl IntoIterator<Item = Rule>) -> Result<(), BadRequest> {
     let broken: Vec<_> = rules.into_iter().filter(|(holds, _)| !holds).map(|(_, rule)| rule).collect();
     if broken.is_empty() { Ok(()) } else { Err(BadRequest(broken.join("; "))) }
 }
@@ -269,6 +324,16 @@ mod tests {
     }
 
     #[test]
+    fn deletion_by_id_is_always_a_preview() {
+        let request =
+            json!({ "action": "delete", "job_ids": ["a".repeat(64)], "who": "ada", "why": "erasure" });
+
+        let Ok(OperatorRequest::Delete { order }) = OperatorRequest::parse(&request) else { panic!() };
+
+        assert!(order.dry_run);
+    }
+
+    #[test]
     fn every_broken_rule_is_named_at_once() {
         let request =
             json!({ "action": "dismiss", "job_ids": [], "limit": 0, "rate_per_second": 1, "why": "" });
@@ -291,7 +356,9 @@ mod tests {
     #[test]
     fn field_that_is_misspelt_or_of_another_kind_is_refused() {
         for (odd, expected) in [
-            (json!({ "action": "delete" }), "unknown variant `delete`"),
+            (json!({ "action": "erase" }), "unknown variant `erase`"),
+            (json!({ "action": "delete", "dry_run": false }), "accept only job_ids"),
+            (json!({ "action": "redrive", "payload": "{}" }), "only to copy"),
             (json!({ "action": "redrive", "jobs": [] }), "unknown field `jobs`"),
             (json!({ "action": "redrive", "filter": { "age": 3 } }), "unknown field `age`"),
             (

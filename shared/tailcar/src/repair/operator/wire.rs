@@ -22,6 +22,10 @@ pub enum Action {
     Cancel,
     /// Makes jobs that wait for a later time due at once.
     RunNow,
+    /// Removes finished jobs with their data. It has to be enabled.
+    Delete,
+    /// Enqueues a job's work again under a new key. It has to be enabled.
+    Copy,
     /// Keeps the jobs of a destination from starting for a time.
     Pause,
     /// Ends the pause of a destination.
@@ -36,6 +40,8 @@ impl Action {
             Self::Dismiss => "dismiss",
             Self::Cancel => "cancel",
             Self::RunNow => "run_now",
+            Self::Delete => "delete",
+            Self::Copy => "copy",
             Self::Pause => "pause",
             Self::Resume => "resume",
         }
@@ -44,11 +50,13 @@ impl Action {
     /// Returns the outcome under which a report lists the jobs or the destination that this action has changed.
     pub fn done(self) -> Outcome {
         match self {
-            Self::Inspect => Outcome::Other,
+            Self::Inspect => unreachable!("an inspection changes nothing, so it has no report"),
             Self::Redrive => Outcome::Redriven,
             Self::Dismiss => Outcome::Dismissed,
             Self::Cancel => Outcome::Cancelled,
             Self::RunNow => Outcome::Woken,
+            Self::Delete => Outcome::Deleted,
+            Self::Copy => Outcome::Copied,
             Self::Pause => Outcome::Paused,
             Self::Resume => Outcome::Resumed,
         }
@@ -61,10 +69,15 @@ impl Action {
     pub fn is_about_destination(self) -> bool {
         matches!(self, Self::Pause | Self::Resume)
     }
+
+    /// Whether the action erases data or runs work with a new payload. It then needs a `Permission`, and always a preview.
+    pub fn needs_permission(self) -> bool {
+        matches!(self, Self::Delete | Self::Copy)
+    }
 }
 
 /// An operator's request. An action on jobs selects them with exactly one of `job_ids`, `filter` and `preview`, whereas `pause`
-/// and `resume` name a `destination`.
+/// and `resume` name a `destination`. `delete` and `copy` take no filter.
 // Unknown fields are refused: a filter without its misspelt field would select more jobs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "_pages", derive(utoipa::ToSchema), schema(as = OperatorRequest))]
@@ -85,6 +98,10 @@ pub struct Request {
     /// Only for a redrive: how many of the jobs are sent to their queue per second. By default all are sent at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_per_second: Option<f64>,
+    /// Only for a copy: its new payload, as JSON text so that no number is rounded. Both the preview and its confirmation have to
+    /// give it, since the audit log keeps only its hash.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// The length of a pause, at most 7 days. A pause needs either this or `until_resumed`.
@@ -120,6 +137,7 @@ impl Request {
             limit: None,
             preview: None,
             rate_per_second: None,
+            payload: None,
             destination: None,
             seconds: None,
             until_resumed: None,
@@ -174,6 +192,9 @@ pub struct Report {
     pub dry_run: bool,
     #[cfg_attr(feature = "_pages", schema(value_type = BTreeMap<Outcome, Vec<Entry>>))]
     pub result: Outcomes,
+    /// Warnings and consequences, in sentences for a person. The report of a deletion or a copy always has this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notes: Option<Vec<String>>,
     /// Descriptions of the first few jobs that would change. Only the report of a preview has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Vec<Value>>,
@@ -195,7 +216,8 @@ impl Report {
     /// Returns the jobs or the destination that the action has left alone, grouped by the reason.
     pub fn left_alone(&self) -> impl Iterator<Item = (Outcome, &[Entry])> {
         let groups = self.result.iter().map(|(outcome, entries)| (*outcome, entries.as_slice()));
-        groups.filter(|(outcome, entries)| *outcome != self.action.done() && !entries.is_empty())
+        let changes = [self.action.done(), Outcome::Created];
+        groups.filter(move |(outcome, entries)| !changes.contains(outcome) && !entries.is_empty())
     }
 }
 
@@ -207,6 +229,10 @@ pub enum Outcome {
     Dismissed,
     Cancelled,
     Woken,
+    Deleted,
+    Copied,
+    /// The job is the copy that the action has made.
+    Created,
     Paused,
     Resumed,
     Stale,
@@ -227,9 +253,10 @@ pub enum Outcome {
     /// The message for a FIFO queue stays dead. Earlier messages of its ordering key have to be redriven first, and with those
     /// the action had reached its limit of jobs.
     OverLimit,
-    /// An outcome that this release does not know, because the report comes from a later release of Tailcar.
-    #[serde(other)]
-    Other,
+    NotFinished,
+    NotSent,
+    NotCopyable,
+    AlreadyCopied,
 }
 
 impl std::fmt::Display for Outcome {

@@ -105,7 +105,7 @@ impl Transact for Connection<'_> {
             Open::begin(pool::acquire(&pools.main).await?, transaction.beginning(), pools.is_own).await
         };
         let open = Box::pin(begin).await.map_err(Unfinished::blocked)?;
-        hold.watch(Some(open.backend).filter(|_| !is_shared));
+        hold.watch((!is_shared).then_some(open.backend));
         let done = transaction.run(open, limit, hold).await;
         hold.watch(None);
         done.map(|committed| committed.jobs)

@@ -15,7 +15,7 @@ mod workers;
 
 use serde_json::{Value, json};
 use tailcar::monitor::throughput;
-use tailcar::repair::operator::privileged::Permission;
+use tailcar::repair::operator::Permission;
 
 use crate::worker::fixtures::*;
 

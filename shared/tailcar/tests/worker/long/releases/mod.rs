@@ -5,7 +5,7 @@ mod release;
 
 use serde_json::{Value, json};
 use tailcar::monitor::Gauges;
-use tailcar::repair::operator::privileged::Permission;
+use tailcar::repair::operator::Permission;
 
 use self::release::{Deployed, EFFECTS, Host, Limits, RATE, Reads, Release};
 use crate::worker::fixtures::*;

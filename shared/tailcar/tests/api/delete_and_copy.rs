@@ -5,7 +5,7 @@ use axum::http::{Request, StatusCode, header};
 use serde_json::{Value, json};
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::JobId;
-use tailcar::repair::operator::{self, privileged::Permission};
+use tailcar::repair::operator::{self, Permission};
 use testkit::jobs::row;
 
 use super::{act, answer, dead, execute, get, read};
@@ -112,7 +112,7 @@ async fn wrong_request_says_why_and_changes_nothing(db: PgPool) {
 
     for (request, reason) in [
         (json!({ "action": "delete" }), "either job_ids or preview"),
-        (json!({ "action": "delete", "filter": {} }), "unknown field `filter`"),
+        (json!({ "action": "delete", "filter": {} }), "accept only job_ids"),
         (json!({ "action": "delete", "job_ids": vec![&id; 1_001] }), "1 to 1000"),
         (json!({ "action": "delete", "job_ids": [id], "who": "eve" }), "omit who"),
         (json!({ "action": "delete", "job_ids": [id], "payload": "{}" }), "only to copy"),

@@ -3,9 +3,9 @@
 
 use sqlx::PgPool;
 
+use super::{BadRequest, Error};
 use crate::fault::FaultPoint;
 use crate::process::settings::environment;
-use crate::repair::operator::{BadRequest, Error};
 
 /// Whether a caller may delete and copy jobs. If an HTTP request carries this value in its extensions, it overrides the process's
 /// setting `TAILCAR_DELETE_AND_COPY`.

@@ -3,26 +3,26 @@
 
 use serde_json::Value;
 
-use super::{Action, Report};
+use crate::repair::operator::wire::{Action, Outcome, Report};
 
 /// Advice about the jobs that an action has left alone, by their outcome.
-const ADVICE: [(&str, &str); 6] = [
+const ADVICE: [(Outcome, &str); 6] = [
     (
-        "missing",
+        Outcome::Missing,
         "A missing job has already been removed, or never existed. The audit log shows whether someone deleted it. An event that \
          is not dead has no job to copy.",
     ),
-    ("not_finished", "Only a finished job can be deleted. Cancel it first."),
-    ("not_sent", "To delete an unsent integration event, cancel it first."),
+    (Outcome::NotFinished, "Only a finished job can be deleted. Cancel it first."),
+    (Outcome::NotSent, "To delete an unsent integration event, cancel it first."),
     (
-        "changed",
+        Outcome::Changed,
         "A job that was redriven or enqueued again after the preview, or whose type has moved, needs a new preview.",
     ),
     (
-        "not_copyable",
+        Outcome::NotCopyable,
         "An integration event, a smoke test job, or a parent that has not been released cannot be copied.",
     ),
-    ("stale", "The job's window has been corrected, so a copy would never run."),
+    (Outcome::Stale, "The job's window has been corrected, so a copy would never run."),
 ];
 
 /// Returns the sentences that tell the operator the consequences of the deletion or copy in `report`. `facts` are the details
@@ -35,7 +35,7 @@ pub(super) fn of(report: &Report, facts: &Value, has_payload: bool) -> Vec<Strin
         }
         _ if report.done().is_empty() => vec![],
         (Action::Delete, ..) => of_deletion(report.dry_run, facts),
-        (Action::Copy, ..) => of_copy(facts, has_payload),
+        _ => of_copy(facts, has_payload),
     };
     notes.extend(advice(report));
     notes
@@ -43,7 +43,7 @@ pub(super) fn of(report: &Report, facts: &Value, has_payload: bool) -> Vec<Strin
 
 /// Returns the advice about the jobs that the action in `report` has left alone.
 pub(crate) fn advice(report: &Report) -> Vec<String> {
-    let advice = ADVICE.into_iter().filter(|(outcome, _)| !report.with(outcome).is_empty());
+    let advice = ADVICE.into_iter().filter(|(outcome, _)| !report.with(*outcome).is_empty());
     advice.map(|(_, advice)| advice.to_owned()).collect()
 }
 
