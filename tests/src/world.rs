@@ -223,7 +223,7 @@ impl World {
         sqlx::query(
             "with passed as (select make_interval(secs => $1) as time), \
              jobs as (update outbox set next_attempt_at = next_attempt_at - time, lease_until = lease_until - time, \
-                             last_requeued_at = last_requeued_at - time, hidden_until = hidden_until - time, \
+                             last_requeued_at = last_requeued_at - time, \
                              send_at = send_at - time, sent_at = sent_at - time from passed), \
              events as (update integration_event set next_attempt_at = next_attempt_at - time, published_at = published_at - time \
                           from passed where status <> 'DEAD'), \

@@ -82,9 +82,6 @@ CREATE TABLE outbox (
     -- Whether a worker has taken the job from here since a relay last sent its message. Such a job has no message in
     -- SQS, so its claim must leave it unsent.
     is_taken boolean NOT NULL DEFAULT false,
-    -- Until then no relay or worker takes the job, since a worker has taken it without claiming it yet, or has found
-    -- that it must wait.
-    hidden_until timestamp with time zone,
     -- PENDING, CLAIMED or RETRY. tailcar_state gives the finer states that people see. No index has a column that a
     -- claim changes.
     status text NOT NULL DEFAULT 'PENDING'::text,

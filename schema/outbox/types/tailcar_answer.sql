@@ -1,6 +1,6 @@
 -- Written by `make prepare`. Edit the comments here, but change the rest with a migration.
 
--- What a claim returns for one job. tailcar_claim_job and tailcar_exchange list the answers.
+-- What a claim returns for one job. tailcar_claim_job, tailcar_claim_offered and tailcar_exchange list the answers.
 CREATE TYPE tailcar_answer AS (
     answer text,
     wait interval,
@@ -36,5 +36,6 @@ CREATE TYPE tailcar_answer AS (
     parent_id text COLLATE "C",
     step integer,
     checkpoint jsonb,
-    parts jsonb
+    parts jsonb,
+    needs text
 );

@@ -4,7 +4,7 @@
 -- matches an index of each table.
 CREATE VIEW tailcar_messages AS
 select job_id as id, destination, send_at is not null as is_unsent, send_at, sequence, send_round, true as is_job,
-       greatest(hidden_until, lease_until) as held_until, xmax <> 0 and xmax <> xmin as may_be_locked,
+       lease_until as held_until, xmax <> 0 and xmax <> xmin as may_be_locked,
        greatest(enqueued_at, next_attempt_at) as due_since, send_failures, send_error, ordering_key, trace_header,
        job_type, redrive_generation, null::text as body, null::jsonb as attributes
   from outbox

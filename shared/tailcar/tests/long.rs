@@ -5,8 +5,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue has failed")]
 
-mod model;
-
 mod consumer {
     mod calls;
     mod statements;

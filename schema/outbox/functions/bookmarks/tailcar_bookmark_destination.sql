@@ -9,7 +9,7 @@ begin
         mark.events_from := least(now(), (select send_at
                                             from outbox
                                            where destination = mark.destination and send_at between mark.events_from and now()
-                                             and (greatest(hidden_until, lease_until) > now()) is not true
+                                             and (lease_until > now()) is not true
                                            order by send_at, sequence
                                            limit 1));
     end if;

@@ -15,8 +15,16 @@
 --   superseded  The message is of an older generation than the job.
 --   unmatched   This destination has no such job, or the job has not reached the message's generation.
 --
--- If `lease` is null, no job is claimed, and a job that could have run is treated as early.
-CREATE OR REPLACE FUNCTION tailcar_claim_job(queue text, id text, generation integer, lease interval, alone boolean)
+-- If `lease` is null, no job is claimed, and a job that could have run is treated as early. is_take says that a worker takes
+-- the job without a message.
+CREATE OR REPLACE FUNCTION tailcar_claim_job(
+    queue text,
+    id text,
+    generation integer,
+    lease interval,
+    alone boolean,
+    is_take boolean DEFAULT false
+)
  RETURNS tailcar_answer
  LANGUAGE plpgsql
  SECURITY DEFINER
@@ -105,10 +113,11 @@ begin
                claimed_by       = tailcar_claim_token(),
                lease_until      = now() + lease,
                unrunnable_count = case when status <> 'CLAIMED' then unrunnable_count end,
-               hidden_until     = null,
-               -- The message proves that it was sent, and the relay marks no claimed row.
-               send_at          = case when is_taken then send_at end,
-               sent_at          = case when is_taken then sent_at else coalesce(sent_at, now()) end
+               is_taken         = is_taken or is_take,
+               send_round       = send_round + is_take::integer,
+               -- A message proves that it was sent, and the relay marks no claimed row.
+               send_at          = case when is_taken or is_take then send_at end,
+               sent_at          = case when is_taken or is_take then sent_at else coalesce(sent_at, now()) end
          where job_id = its.job_id
         returning * into its;
         select * into result from tailcar_answer_of('won', its);

@@ -14,7 +14,6 @@ begin
                attempt_count = 1,
                claimed_by    = tailcar_claim_token(),
                lease_until   = now() + lease,
-               hidden_until  = null,
                is_taken      = is_taken or is_take,
                send_round    = send_round + is_take::integer,
                send_at       = case when is_taken or is_take then send_at end,

@@ -72,7 +72,6 @@ begin
            -- A row that a worker has taken is its own message, and so waits too.
            send_at          = case when not parks and (resends or send_at is not null) then due end,
            sent_at          = case when not resends then sent_at end,
-           hidden_until     = null,
            send_round       = send_round + resends::integer,
            send_failures    = 0,
            send_error       = null

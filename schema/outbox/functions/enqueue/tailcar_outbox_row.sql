@@ -30,7 +30,7 @@ AS $function$
         /* is_failure_job */ request.death is not null,
         /* has_window */ request.dataset is not null,
         request.created_at,
-        /* enqueued_at */ greatest(due_at, send_from, clock_timestamp()),
+        /* enqueued_at */ coalesce(send_from, greatest(due_at, clock_timestamp())),
         /* sequence */ nextval('tailcar_order_seq'),
         redrive_generation, workflow_generation,
         coalesce(max_attempts, known.max_attempts, tailcar_default_attempts()), coalesce(max_age, known.max_age),
@@ -44,10 +44,10 @@ AS $function$
         /* last_error, unrunnable_count, unrunnable_since */ null, null, null,
         -- The job that stands for an integration event has no message of its own.
         /* send_at */ case when coalesce(turn_group, tailcar_turn_group(request, rule)) is null and request.job_type <> 'tailcar-event'
-                           then greatest(due_at, send_from, now())
+                           then coalesce(send_from, greatest(due_at, now()))
                       end,
         /* sent_at, send_failures, send_error, return_count, requeue_count, last_requeued_at */ null, 0, null, 0, 0, null,
         send_round,
-        /* is_taken, hidden_until, status, attempt_count, claimed_by, lease_until */ false, null, 'PENDING', 0, null, null,
+        /* is_taken, status, attempt_count, claimed_by, lease_until */ false, 'PENDING', 0, null, null,
         request.parent_id, request.part_size, is_parent, step)::outbox
 $function$;

@@ -91,7 +91,7 @@ begin
           from (select job_id, turn_group, xmax <> 0 and xmax <> xmin as may_be_locked
                   from outbox
                  where destination = queue and send_at between mark.events_from and now()
-                   and (greatest(hidden_until, lease_until) > now()) is not true
+                   and (lease_until > now()) is not true
                  order by send_at, sequence
                  limit 1000) as due;
         if uncounted is not null then

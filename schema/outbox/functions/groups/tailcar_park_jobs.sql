@@ -12,7 +12,7 @@ begin
            -- A failure job waits only for its destination's rate. In an ordered group it would wait forever behind the dead job that
            -- it reports.
            turn_group = coalesce(turn_group, case when is_failure_job then '' else tailcar_no_group() end),
-           (send_at, sent_at, hidden_until, send_round, send_failures, send_error) = (null, null, null, send_round + 1, 0, null)
+           (send_at, sent_at, send_round, send_failures, send_error) = (null, null, send_round + 1, 0, null)
      where ctid = any(array(
            select ctid
              from outbox

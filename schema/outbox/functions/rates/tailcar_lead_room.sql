@@ -16,7 +16,7 @@ begin
     select count(*) filter (where turn_group is not null and not may_be_locked) into untaken
       from (select turn_group, xmax <> 0 and xmax <> xmin as may_be_locked
               from outbox
-             where destination = queue and send_at between since and now() and (greatest(hidden_until, lease_until) > now()) is not true
+             where destination = queue and send_at between since and now() and (lease_until > now()) is not true
              order by send_at, sequence
              limit least(admitted, 1000)) as due;
     -- `untaken` is how many admitted jobs are waiting for a worker, and `lead` is how many should be: as many as the workers are

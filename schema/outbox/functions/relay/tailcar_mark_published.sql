@@ -19,7 +19,7 @@ begin
     -- A message can arrive before this commits. By this lock its claim knows that the row will be free in a moment, and waits.
     perform pg_advisory_xact_lock(hashtext('tailcar_mark_published'), hashtext(pg_current_xact_id()::xid::text));
     update outbox
-       set (send_at, sent_at, is_taken, hidden_until) = (null, now(), false, null)
+       set (send_at, sent_at, is_taken) = (null, now(), false)
      where ctid = any(array(
            select (select ctid
                      from outbox

@@ -18,7 +18,7 @@ begin
     update outbox
        set send_at = case when not is_parked and job_type <> 'tailcar-event' then due_at end,
            -- A relay may have sent the job's message but not yet marked it. Raising send_round keeps that mark from undoing this.
-           (sent_at, hidden_until, send_round, send_failures) = (null, null, send_round + 1, 0),
+           (sent_at, send_round, send_failures) = (null, send_round + 1, 0),
            send_error       = case when cause = 'returned' then 'its message reached the dead-letter queue' end,
            return_count     = return_count + case when cause = 'returned' then 1 else 0 end,
            requeue_count    = requeue_count + case when cause = 'lost' then 1 else 0 end,

@@ -23,7 +23,7 @@ begin
            (max_age, awaits_max_age) = (null, false),
            (attempt_count, blocked_count, deferred_count, requeue_count, return_count) = (0, 0, 0, 0, 0),
            (last_ending, last_error, unrunnable_count, unrunnable_since) = (null, null, null, null),
-           (sent_at, hidden_until, send_round, send_failures, send_error) = (null, null, send_round + 1, 0, null),
+           (sent_at, send_round, send_failures, send_error) = (null, send_round + 1, 0, null),
            (is_parked, send_at, turn_group) = (
                select parks, case when parks then null when is_taken then moment else moment + grace end,
                       coalesce(turn_group, case when not parks then null when is_failure_job then '' else tailcar_no_group() end)

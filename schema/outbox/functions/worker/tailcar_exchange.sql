@@ -2,21 +2,20 @@
 --
 -- 1. It completes the jobs in job_ids, whose handlers have written no rows. A claim that has not completed its job gets a row with
 --    the answer `held` or `lost`.
--- 2. It hides each job in hidden_ids from workers for its entry in `waits`, unless the job is running, or its send_round has changed.
--- 3. It takes up to `most` due jobs that come after the cursor (after_time, after_sequence). If may_claim is true, it claims those
---    that tailcar_claim_rows can, which get the answer `won`. The others get `taken`, and are hidden for `lease`.
+-- 2. It locks up to `most` due jobs that come after the cursor (after_time, after_sequence), and returns the answer of
+--    tailcar_claim_offered for each, with its position. tailcar_claim_rows is the short cut for new jobs.
 --
--- A taken row keeps its place in the index. So taking it changes no index, and after a crash it is ahead of any backlog.
+-- The field `skipped` of `offer` lists values of tailcar_worker_needs for which the worker is waiting already. It passes over such
+-- jobs. If it then reaches the end, a row with the answer `end` says where, so that the next call need not read them again.
+--
+-- A claimed row keeps its place in the index. So claiming it changes no index, and after a crash it is ahead of any backlog.
 CREATE OR REPLACE FUNCTION tailcar_exchange(
     queue text,
     job_ids text[],
     holders uuid[],
-    hidden_ids text[],
-    rounds integer[],
-    waits interval[],
     most integer,
     lease interval,
-    may_claim boolean,
+    offer jsonb,
     after_time timestamp with time zone,
     after_sequence bigint
 )
@@ -31,8 +30,13 @@ CREATE OR REPLACE FUNCTION tailcar_exchange(
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
+    grace    constant interval := make_interval(secs => coalesce((offer ->> 'grace')::double precision, 0));
+    skipped  constant jsonb := nullif(offer -> 'skipped', '[]');
+    solo     constant jsonb := offer -> 'solo_types';
     failed   tailcar_answer;
+    marker   tailcar_answer;
     places   tid[];
+    plain    tid[];
     unlocked tid[];
     claimed  integer := 0;
 begin
@@ -41,57 +45,41 @@ begin
             return next failed;
         end loop;
     end if;
-
-    if hidden_ids <> '{}' then
-        update outbox
-           set hidden_until = now() + asked.wait,
-               -- A job that waits leaves the front of the index, unless it waits to be taken over.
-               send_at      = case when status = 'CLAIMED' then send_at else now() + asked.wait end
-          from unnest(hidden_ids, rounds, waits) as asked (id, round, wait)
-         where job_id = any(array[asked.id])
-           and (select true
-                  from outbox
-                 where job_id = asked.id and send_round = asked.round and sent_at is null and (lease_until > now()) is not true
-                   for no key update skip locked);
-    end if;
     if most = 0 then
         return;
     end if;
 
-    select array_agg(ctid), array_agg(ctid) filter (where was_locked)
-      into places, unlocked
-      from (select ctid, lease_until is not null and xmax <> 0 and xmax <> xmin as was_locked
+    select array_agg(ctid), array_agg(ctid) filter (where (solo ? job_type) is not true), array_agg(ctid) filter (where was_locked)
+      into places, plain, unlocked
+      from (select ctid, job_type, lease_until is not null and xmax <> 0 and xmax <> xmin as was_locked
               from outbox
              where destination = queue
                and send_at <= now()
                and (send_at, sequence) > (coalesce(after_time, '-infinity'), after_sequence)
-               and (greatest(hidden_until, lease_until) > now()) is not true
+               and (lease_until > now() - grace) is not true
+               and (skipped is null or not skipped ? tailcar_worker_needs(outbox, offer))
                and not exists (select from lane where destination = queue and paused_until > now())
              order by send_at, sequence
              limit most
                for no key update skip locked) as due;
-    if places is null then
-        return;
-    elsif may_claim then
-        return query select * from tailcar_claim_rows(queue, places, lease, true);
+    if plain is not null then
+        return query select * from tailcar_claim_rows(queue, plain, lease, true);
         get diagnostics claimed = row_count;
     end if;
-
     if claimed < cardinality(places) then
         return query
-        with taken as (
-            update outbox
-               set hidden_until = now() + lease,
-                   is_taken     = true,
-                   send_round   = send_round + 1,
-                   send_error   = null,
-                   -- A lock may have kept the job's worker from renewing the lease, so the wait before a takeover starts again.
-                   lease_until  = case when ctid = any(unlocked) then now() else lease_until end
-             -- A row that was claimed above has a new address.
+        -- A row that was claimed above has a new address.
+        with others as materialized (
+            select job_id, redrive_generation, (ctid = any(unlocked)) is true as was_locked
+              from outbox
              where ctid = any(places)
-            returning *
+             order by send_at, sequence
         )
-        select answer.* from taken, tailcar_answer_of('taken', row(taken.*)::outbox) as answer;
+        select answer.* from others, tailcar_claim_offered(queue, job_id, redrive_generation, lease, offer, true, was_locked) as answer;
+    end if;
+    if skipped is not null and coalesce(cardinality(places), 0) < most then
+        select 'end', now(), 0 into marker.answer, marker.send_at, marker.sequence;
+        return next marker;
     end if;
 end
 $function$;

@@ -48,6 +48,8 @@ words! {
         /// payload gets this answer too, even if it is stale, expired or exhausted, so that no batch holds many such payloads in
         /// memory.
         Suspect = "suspect",
+        /// The job was not claimed, because it needs something that a worker has not offered.
+        Needs = "needs",
         /// The caller has claimed the job, and holds it until the lease ends.
         Won = "won",
     }
@@ -74,7 +76,7 @@ impl Answer {
     pub(crate) fn action(self, wait: Option<Duration>, receives: u32) -> MessageAction {
         match self {
             Self::Unmatched => MessageAction::keep_for(UNMATCHED_WAIT),
-            Self::Held | Self::Early => {
+            Self::Held | Self::Early | Self::Needs => {
                 wait.map_or_else(|| MessageAction::next_turn(receives), MessageAction::keep_for)
             }
             _ if self.is_final() => MessageAction::Delete,

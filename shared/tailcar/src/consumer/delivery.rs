@@ -71,7 +71,7 @@ impl Delivery {
                 None
             }
         });
-        let unmatched = || Answered { answer: Answer::Unmatched, wait: None, job: None };
+        let unmatched = || Answered { answer: Answer::Unmatched, wait: None, job: None, unmet: None };
         answered.map(|answered| answered.unwrap_or_else(unmatched)).collect()
     }
 

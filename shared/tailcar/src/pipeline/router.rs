@@ -99,6 +99,10 @@ impl Router {
         self.shared(job_type).map(|shared| shared.job_type.name)
     }
 
+    pub fn declared_types(&self) -> impl Iterator<Item = &'static str> {
+        self.handlers.iter().map(|handler| handler.job_type().name)
+    }
+
     pub fn declares(&self, job_type: &str) -> bool {
         self.declared(job_type).is_some()
     }

@@ -62,6 +62,11 @@ pub struct Cursor {
 impl Cursor {
     pub const START: Self = Self { send_at: DateTime::UNIX_EPOCH, sequence: 0 };
 
+    /// Returns the position from which a read finds the message at this one.
+    pub(crate) fn before(self) -> Self {
+        Self { sequence: self.sequence - 1, ..self }
+    }
+
     /// Returns a position a few seconds earlier. A read from there also finds the events of short transactions that were still
     /// open when the cursor passed them.
     pub(crate) fn with_overlap(self) -> Self {

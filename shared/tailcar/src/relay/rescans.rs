@@ -192,7 +192,7 @@ impl Rescans {
             let progress = state.destinations.entry(name.clone()).or_default();
             progress.start = row.next_start;
             if let Some((send_at, place)) = row.due_at.zip(row.place) {
-                progress.first_due = Some(Cursor { send_at, sequence: place - 1 });
+                progress.first_due = Some(Cursor { send_at, sequence: place }.before());
                 due.push(name);
             }
         }

@@ -1,13 +1,13 @@
-//! The loop of one destination, which takes messages from its source and starts a task for each job.
+//! The loop of one destination, which takes jobs from its source and starts a task for each job.
 //!
-//! Each message occupies a [`Slot`], which is one unit of the destination's concurrency. The message's task reports back to the
+//! Each job occupies a [`Slot`], which is one unit of the destination's concurrency. The job's task reports back to the
 //! loop through its slot. One round of the loop has four steps:
 //!
 //! ```text
 //! ┌─▶ wait      until a job has ended, or the source may have messages
 //! │   gather    a moment longer, for other jobs that end at about the same time
-//! │   exchange  complete the finished jobs, delete or postpone their messages, and fetch as many new ones as fit
-//! └── start     a task for each new job, after claiming the jobs that the source has not claimed
+//! │   exchange  complete the finished jobs, and fetch as many new ones as fit
+//! └── start     a task for each new job, after claiming those that have come as messages from SQS
 //! ```
 
 use std::mem;
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::warn;
 
 use super::capacity::{Capacity, NextStep};
-use super::claims::Taken;
+use super::claims::{Grant, Taken};
 use super::context::Context;
 use super::prefetch::Prefetch;
 use super::reservation::Reservation;
@@ -83,12 +83,7 @@ pub(super) struct Destination {
 }
 
 impl Destination {
-    pub fn new(
-        worker: &Arc<Context>,
-        router: Router,
-        mut source: Box<dyn Source>,
-        concurrency: usize,
-    ) -> Self {
+    pub fn new(worker: &Arc<Context>, router: Router, source: Box<dyn Source>, concurrency: usize) -> Self {
         let (reporter, reports) = mpsc::unbounded_channel();
         worker.status.update(router.destination, |_| {});
         let (name, capacity) = (router.destination, worker.status.capacity.as_ref());
@@ -99,9 +94,6 @@ impl Destination {
             .then(|| Prefetch::new(worker.transactions.permits.share_max(router.destination)));
         let line = reservation.as_ref().map(|reservation| Arc::clone(&reservation.line));
         let runner = Arc::new(Runner::new(worker, router, concurrency.min(processes), line));
-        if runner.claims.depend_on_type() {
-            source.leave_jobs_unclaimed();
-        }
         Self {
             name,
             prefetch,
@@ -214,20 +206,20 @@ impl Destination {
 
     async fn exchange(&mut self) {
         let (done, replies): (Vec<_>, Vec<_>) = mem::take(&mut self.done).into_iter().unzip();
-        let (room, since) = (self.room(), Instant::now());
-        let room = match &mut self.reservation {
-            Some(reservation) => {
-                room.at_most(reservation.make_room(self.occupied, room.size(), self.source.allows_prefetch()))
-            }
-            None => room,
-        };
-        match self.exchange_while_starting(&done, room).await {
+        let (mut room, mut is_prefetching) = (self.room(), false);
+        if let Some(reservation) = &mut self.reservation {
+            let may_prefetch = self.source.allows_prefetch() && !self.runner.claims.has_solo_types();
+            room = room.at_most(reservation.make_room(self.occupied, room.size(), may_prefetch));
+            is_prefetching = self.occupied + room.size() > reservation.processes();
+        }
+        let grant = self.runner.claims.grant(is_prefetching);
+        match self.exchange_while_starting(&done, room, &grant).await {
             Ok(Exchanged { completions, received }) => {
                 for (reply, completion) in replies.into_iter().zip(completions) {
                     let _ = reply.send(completion);
                 }
                 if let Some(received) = received {
-                    self.start_received(received, since);
+                    self.start_received(received, &grant);
                 }
             }
             Err(error) => self.fail(&*error),
@@ -237,8 +229,13 @@ impl Destination {
     /// Has the source complete the jobs in `done` and fetch new messages. While that call runs, this function starts the jobs
     /// that background tasks have claimed. A rate limit counts a job as started before it is claimed, so if those jobs piled up
     /// behind a slow call and then started together, they would exceed the rate.
-    async fn exchange_while_starting(&mut self, done: &[Done], room: Room) -> Result<Exchanged, Failed> {
-        let (mut exchange, mut started) = (self.source.exchange(done, room), Vec::new());
+    async fn exchange_while_starting(
+        &mut self,
+        done: &[Done],
+        room: Room,
+        grant: &Grant,
+    ) -> Result<Exchanged, Failed> {
+        let (mut exchange, mut started) = (self.source.exchange(done, room, &grant.offer), Vec::new());
         let exchanged = loop {
             tokio::select! {
                 exchanged = &mut exchange => break exchanged,
@@ -253,13 +250,17 @@ impl Destination {
         exchanged
     }
 
-    fn start_received(&mut self, received: Vec<Received>, since: Instant) {
+    fn start_received(&mut self, received: Vec<Received>, grant: &Grant) {
         self.taken = received.len();
         self.occupied += received.len();
         let mut unclaimed = Vec::new();
-        for Received { delivery, job } in received {
-            let slot = Slot::new(delivery, self.reporter.clone());
-            let taken = job.map(|job| self.runner.claims.hold(job, since.into_std()));
+        for received in received {
+            let (message, taken) = match received {
+                Received::Claimed(job) => (None, Some(self.runner.claims.hold(*job, grant))),
+                Received::Search(search) => (None, Some(search.into())),
+                Received::Message(message) => (Some(message), None),
+            };
+            let slot = Slot::new(message, self.reporter.clone());
             if let Some(reservation) = &self.reservation {
                 let Some(process) = reservation.line.try_take() else {
                     self.jobs.spawn(Arc::clone(&self.runner).handle_prefetched(slot, taken));
@@ -275,11 +276,12 @@ impl Destination {
         if unclaimed.is_empty() {
             return self.recover();
         }
-        // The remaining jobs are claimed in a background task, so that a slow claim does not keep this loop from completing
+        // The jobs of messages are claimed in a background task, so that a slow claim does not keep this loop from completing
         // finished jobs.
         let runner = Arc::clone(&self.runner);
         self.claims.spawn(async move {
-            let taken = runner.claims.claim(&unclaimed).await;
+            let messages: Vec<_> = unclaimed.iter().flat_map(|slot| &slot.message).collect();
+            let taken = runner.claims.claim_messages(&messages).await;
             (unclaimed, taken)
         });
     }
@@ -297,7 +299,7 @@ impl Destination {
     }
 
     fn start(&mut self, slot: Slot, taken: Taken) {
-        self.jobs.spawn(Arc::clone(&self.runner).handle_message(slot, taken));
+        self.jobs.spawn(Arc::clone(&self.runner).handle(slot, taken));
     }
 
     /// Returns how many more jobs the destination can take. While any of its jobs waits for a permit to use a connection, it
@@ -331,8 +333,7 @@ impl Destination {
     fn read(&mut self, report: Report) {
         match report {
             Report::Complete(done, reply) => self.done.push((*done, reply)),
-            Report::Settle(receipt, action) => self.source.settle(receipt, action),
-            Report::Locked(receipt, receives) => self.source.postpone_locked(receipt, receives),
+            Report::Settle(message) => self.source.settle(message),
             Report::Occupied => self.occupied += 1,
             Report::Vacant => {
                 self.prefetch.iter_mut().for_each(Prefetch::record_end);
@@ -370,7 +371,7 @@ fn start_all(jobs: &mut JoinSet<()>, runner: &Arc<Runner>, (slots, taken): Claim
         }
     }
     for (slot, taken) in slots.into_iter().zip(taken?) {
-        jobs.spawn(Arc::clone(runner).handle_message(slot, taken));
+        jobs.spawn(Arc::clone(runner).handle(slot, taken));
     }
     Ok(())
 }

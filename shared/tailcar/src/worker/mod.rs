@@ -14,9 +14,9 @@
 //! |---|---|
 //! | `options`, `start` | check the settings and the database, and build the other parts |
 //! | `destination` | a destination's loop. Each round is an *exchange*: it completes finished jobs and takes new ones |
-//! | `source` | where that loop gets its messages: the outbox, or an SQS queue |
+//! | `source` | where that loop gets its jobs: the outbox, or an SQS queue |
 //! | `slot`, `runner` | the task of one job, which occupies a *slot* of its destination's concurrency |
-//! | `claims` | claims the jobs that the exchange has left, such as retries, and takes over those of crashed workers |
+//! | `claims` | decides which jobs may be claimed now, and waits for what the others need |
 //! | `transactions` | runs the jobs' transactions on a limited share of the pool |
 //! | `recorder` | records failures, and any other outcomes that the exchange has not written |
 //! | `leases` | renews the claims of running jobs, and writes the heartbeat |
@@ -40,8 +40,8 @@
 //! | processes | if its handlers run in other processes, one for each that it can reserve, or more of quick jobs | `reservation` |
 //! | pauses, groups and rates | only the jobs that the database allows to run | `tailcar_admit` |
 //!
-//! Once a job is taken, one more rule applies: a job that may have killed a worker does not run beside any job's last attempt
-//! (`claims::suspects`). The rule by which destinations share permits and child processes is in `fair_share`.
+//! Some jobs need more, such as memory for a large payload, or the end of a job that may kill the process. They stay unclaimed until
+//! the worker has that (`claims`). The rule by which destinations share permits and child processes is in `fair_share`.
 
 pub(crate) mod capacity;
 mod claims;

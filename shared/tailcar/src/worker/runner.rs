@@ -1,25 +1,26 @@
-//! The task that a worker spawns for each message: it runs the message's job, and tells the destination's loop what to do with
-//! the message. If the job commits a step, the task claims it again for the next one, which saves the way through the queue.
+//! The task that a worker spawns for each job: it runs the job, and tells the destination's loop what to do with any
+//! message. If the job commits a step, the task claims it again for the next one, which saves the way through the queue.
 
-use std::slice;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tracing::{debug, warn};
 
-use super::claims::{Claims, Reserved, Taken};
+use super::claims::{Claims, Taken};
 use super::context::Context;
 use super::leases::Hold;
 use super::reservation::Line;
 use super::slot::Slot;
 use super::transactions::Permit;
+use crate::Error;
 use crate::attempt::answer::MessageAction;
-use crate::attempt::claim::{self, Claim, ClaimedJob};
+use crate::attempt::claim::{self, Claim, ClaimedJob, JobRef};
 use crate::attempt::end::Outcome;
 use crate::attempt::finish::{self, Completion};
 use crate::attempt::{Attempt, Unfinished};
 use crate::handler::Dispatch;
 use crate::handler::mode::Writes;
+use crate::job::event_id;
 use crate::job::wake::wake_in_background;
 use crate::pipeline::router::Router;
 use crate::process::telemetry::Chain;
@@ -37,7 +38,7 @@ enum Handled {
     /// The message has been settled.
     Settled,
     /// The job has committed a step. The message is not settled yet.
-    Stepped,
+    Stepped(JobRef),
 }
 
 /// Runs the jobs of one destination.
@@ -55,8 +56,8 @@ impl Runner {
         Self { claims: Claims::new(worker, &router, slots), worker: Arc::clone(worker), router, line }
     }
 
-    /// Handles one message, and keeps it hidden from other workers until its job has ended.
-    pub async fn handle_message(self: Arc<Self>, slot: Slot, taken: Taken) {
+    /// Handles one job, and keeps any message hidden from other workers until the job has ended.
+    pub async fn handle(self: Arc<Self>, slot: Slot, taken: Taken) {
         tokio::select! {
             biased;
             () = self.run_steps(&slot, taken) => {}
@@ -64,13 +65,13 @@ impl Runner {
         }
     }
 
-    /// Handles a message that has to wait for a child process. `taken` is `None` unless the job is new and has attempts to spare.
-    /// Any other job is claimed only after the wait, since a crash of the worker must not cost it an attempt that never began.
+    /// Handles a job that has to wait for a child process. It is claimed already only if it has attempts to spare, since a crash of the
+    /// worker costs it one that never began. `taken` is `None` for a message.
     pub async fn handle_prefetched(self: Arc<Self>, slot: Slot, taken: Option<Taken>) {
         let began = Instant::now();
         let has_process = self.wait_for_process(&slot).await;
         let taken = match taken {
-            Some(Taken::Claimed(job, hold)) => {
+            Some(Taken::Claimed(job, hold, exclusion)) => {
                 let may_start = match &self.line {
                     _ if !has_process => Err(Unfinished::PutBack(NO_PROCESS)),
                     Some(line) if line.has_failure_since(began) || began.elapsed() > CLAIM_TRUSTED => {
@@ -79,16 +80,22 @@ impl Runner {
                     _ => Ok(()),
                 };
                 if may_start.is_err() {
-                    let outcome =
-                        end(&slot, &Attempt::new(&slot.delivery.message_id, &job), &hold, may_start).await;
-                    return slot.settle(outcome.action(slot.delivery.receives));
+                    let outcome = end(&slot, &begin_attempt(&slot, &job), &hold, may_start).await;
+                    return slot.settle(outcome.action(slot.receives()));
                 }
-                Taken::Claimed(job, hold)
+                Taken::Claimed(job, hold, exclusion)
             }
-            _ if has_process => self.try_claim(&slot).await.unwrap_or_else(Taken::Answered),
+            Some(taken) if has_process => taken,
+            None if has_process => {
+                let claimed = self.claims.claim_messages(&Vec::from_iter(&slot.message)).await;
+                or_postponed(
+                    &slot,
+                    claimed.map(|mut taken| taken.pop().unwrap_or(Taken::Answered(MessageAction::Keep))),
+                )
+            }
             _ => Taken::Answered(MessageAction::keep_for(Duration::ZERO)),
         };
-        self.handle_message(slot, taken).await;
+        self.handle(slot, taken).await;
     }
 
     async fn wait_for_process(&self, slot: &Slot) -> bool {
@@ -103,26 +110,15 @@ impl Runner {
         has_process
     }
 
-    /// Claims the job of one message. If the statement fails, the message has to be kept, since the claim may have succeeded.
-    async fn try_claim(&self, slot: &Slot) -> Result<Taken, MessageAction> {
-        match self.claims.claim(slice::from_ref(slot)).await {
-            Ok(mut taken) => taken.pop().ok_or(MessageAction::Keep),
-            Err(error) => {
-                warn!(message.id = slot.delivery.message_id, error = %Chain(&error), "failed to claim the job");
-                Err(MessageAction::after_outage(slot.delivery.receives))
-            }
-        }
-    }
-
     async fn run_steps(&self, slot: &Slot, mut taken: Taken) {
         let began = Instant::now();
-        while let Handled::Stepped = self.claim_and_run(slot, taken).await {
+        while let Handled::Stepped(job) = self.claim_and_run(slot, taken).await {
             let follows = began.elapsed() < STEPS_TIME
                 && !slot.is_vacant()
                 && !self.worker.leases.is_closing()
                 && self.worker.status.runs(self.router.destination);
             taken = if follows {
-                Box::pin(self.claim_next_step(slot)).await
+                or_postponed(slot, Box::pin(self.claims.claim_next_step(&job)).await)
             } else {
                 Taken::Answered(MessageAction::Delete)
             };
@@ -133,38 +129,24 @@ impl Runner {
         }
     }
 
-    /// Claims a job that has just committed a step. The step has asked for a new message, so the old one is not needed if the job
-    /// cannot run here now.
-    async fn claim_next_step(&self, slot: &Slot) -> Taken {
-        match self.try_claim(slot).await {
-            Ok(taken @ (Taken::Claimed(..) | Taken::Unclaimed(_))) => taken,
-            Ok(_) => Taken::Answered(MessageAction::Delete),
-            Err(action) => Taken::Answered(action),
-        }
-    }
-
     async fn claim_and_run(&self, slot: &Slot, taken: Taken) -> Handled {
-        let Taken::Unclaimed(asked) = taken else { return self.run(slot, taken, None).await };
-        match Box::pin(self.claims.claim_alone(&slot.delivery, &asked)).await {
-            Ok((taken, Reserved { exclusion, permit, payload_bytes: _held, process: _process })) => {
-                tokio::select! {
-                    handled = self.run(slot, taken, permit) => handled,
-                    never = exclusion.expire(self.worker.leases.length) => never,
-                }
-            }
-            Err(error) => {
-                warn!(job.id = %asked.job_id, error = %Chain(&error), "failed to claim the job");
-                slot.settle(MessageAction::after_outage(slot.delivery.receives));
-                Handled::Settled
-            }
+        let Taken::Unclaimed(unclaimed) = taken else { return self.run(slot, taken, None).await };
+        match Box::pin(self.claims.claim_alone(*unclaimed, slot.receives())).await {
+            Ok((taken, mut reserved)) => self.run(slot, taken, reserved.permit.take()).await,
+            Err(error) => self.run(slot, or_postponed(slot, Err(error)), None).await,
         }
     }
 
     async fn run(&self, slot: &Slot, taken: Taken, permit: Option<Permit>) -> Handled {
         match taken {
-            Taken::Claimed(job, hold) => return self.run_claimed(slot, job, &hold, permit).await,
+            Taken::Claimed(job, hold, exclusion) => {
+                return tokio::select! {
+                    biased;
+                    handled = self.run_claimed(slot, job, &hold, permit) => handled,
+                    never = exclusion.expire(self.worker.leases.length) => never,
+                };
+            }
             Taken::Answered(action) => slot.settle(action),
-            Taken::Locked => slot.postpone_locked(),
             Taken::Unclaimed(_) => {}
         }
         Handled::Settled
@@ -181,6 +163,7 @@ impl Runner {
         // In the metrics, all job types that the pipeline does not know share one label. Whoever enqueues a job can name any
         // type, so the number of time series would otherwise have no limit.
         let job_type = self.router.known(&job.job_type).unwrap_or("(other)");
+        let job_ref = job.claim.job_ref();
         let (run_time, output, began) =
             (job.claim.run_time().clone(), job.claim.output().clone(), Instant::now());
         status.update(destination, |activity| activity.running += 1);
@@ -196,9 +179,9 @@ impl Runner {
             (None, _) => {}
         }
         if matches!(outcome, Outcome::Done) && output.is_step() {
-            return Handled::Stepped;
+            return Handled::Stepped(job_ref);
         }
-        slot.settle(outcome.action(slot.delivery.receives));
+        slot.settle(outcome.action(slot.receives()));
         Handled::Settled
     }
 
@@ -209,7 +192,7 @@ impl Runner {
         hold: &Arc<Hold>,
         permit: Option<Permit>,
     ) -> Outcome {
-        let attempt = Attempt::new(&slot.delivery.message_id, &job);
+        let attempt = begin_attempt(slot, &job);
         if let Some(build) = self.router.build_handler(&job, hold.lease()) {
             build.await;
         }
@@ -232,6 +215,23 @@ impl Runner {
         };
         end(slot, &ready.attempt, hold, done).await
     }
+}
+
+fn begin_attempt(slot: &Slot, job: &ClaimedJob) -> Attempt {
+    match &slot.message {
+        Some(message) => Attempt::new(&message.message_id, job),
+        None => {
+            Attempt::new(&event_id(&job.job_type, job.claim.job_id(), job.claim.redrive_generation()), job)
+        }
+    }
+}
+
+/// If the statement that claims a job has failed, any message has to be kept, since the claim may have succeeded.
+fn or_postponed(slot: &Slot, claimed: Result<Taken, Error>) -> Taken {
+    claimed.unwrap_or_else(|error| {
+        warn!(error = %Chain(&error), "failed to claim the job");
+        Taken::Answered(MessageAction::after_outage(slot.receives()))
+    })
 }
 
 /// Completes a job that writes no rows. The destination's loop normally does that in the statement that fetches its next jobs. If

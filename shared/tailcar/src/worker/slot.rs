@@ -1,4 +1,4 @@
-//! A *slot* is one unit of a destination's concurrency, and each message that the worker has taken occupies one. The message's
+//! A *slot* is one unit of a destination's concurrency, and each job or message that the worker has taken occupies one. Its
 //! task uses its slot to send reports to [the destination's loop](super::destination).
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,11 +19,8 @@ pub(super) enum Report {
     /// A job that writes no rows has done its work. The destination's loop should complete it with the next statement that
     /// fetches jobs, and reply through the sender. If that statement fails, the loop drops the sender.
     Complete(Box<Done>, oneshot::Sender<Completion>),
-    /// The message with this receipt should be deleted or hidden, as the action says.
-    Settle(String, MessageAction),
-    /// Another transaction has locked the job's row, so its message should be postponed. The fields are the message's receipt and
-    /// the number of its deliveries.
-    Locked(String, u32),
+    /// The task is done with its job for now. If the job has come by a message, the one with this receipt should be deleted or hidden.
+    Settle(Option<(String, MessageAction)>),
     /// The job no longer counts towards its destination's concurrency, so the loop may take another message.
     Vacant,
     /// Undoes `Vacant`: the job counts towards the concurrency again, because its completion could not be written. If the loop
@@ -32,7 +29,8 @@ pub(super) enum Report {
 }
 
 pub(super) struct Slot {
-    pub delivery: Delivery,
+    /// The message from SQS that the task handles. A job from the outbox has none.
+    pub message: Option<Delivery>,
     reports: mpsc::UnboundedSender<Report>,
     is_vacant: AtomicBool,
     /// Whether the statement that completed the job has also deleted its message, so that nothing is left to do for the message.
@@ -42,9 +40,9 @@ pub(super) struct Slot {
 }
 
 impl Slot {
-    pub fn new(delivery: Delivery, reports: mpsc::UnboundedSender<Report>) -> Self {
+    pub fn new(message: Option<Delivery>, reports: mpsc::UnboundedSender<Report>) -> Self {
         Self {
-            delivery,
+            message,
             reports,
             is_vacant: false.into(),
             is_deleted: false.into(),
@@ -62,7 +60,7 @@ impl Slot {
     /// replace it.
     pub async fn complete(&self, claim: &Claim) -> Option<Completion> {
         let (reply, completion) = oneshot::channel();
-        let done = Done { claim: claim.clone(), receipt: self.delivery.receipt_handle.clone()? };
+        let done = Done { claim: claim.clone(), receipt: self.receipt() };
         self.send(Report::Complete(Box::new(done), reply));
         self.vacate();
         let Ok(completion) = completion.await else {
@@ -75,31 +73,33 @@ impl Slot {
     }
 
     pub fn settle(&self, action: MessageAction) {
-        if let Some(receipt) = &self.delivery.receipt_handle
-            && !self.is_deleted.load(Ordering::Relaxed)
-        {
-            self.send(Report::Settle(receipt.clone(), action));
+        if !self.is_deleted.load(Ordering::Relaxed) {
+            self.send(Report::Settle(self.receipt().map(|receipt| (receipt, action))));
         }
     }
 
-    pub fn postpone_locked(&self) {
-        if let Some(receipt) = &self.delivery.receipt_handle {
-            self.send(Report::Locked(receipt.clone(), self.delivery.receives));
-        }
+    /// How often the message has been delivered, or 1 if there is none.
+    pub fn receives(&self) -> u32 {
+        self.message.as_ref().map_or(1, |message| message.receives)
     }
 
-    /// Keeps the message hidden from other workers while its job runs, by hiding it for another lease again and again. If that
+    fn receipt(&self) -> Option<String> {
+        self.message.as_ref()?.receipt_handle.clone()
+    }
+
+    /// Keeps the message, if there is one, hidden from other workers while its job runs, by hiding it for another lease again and again. If that
     /// fails, no harm is done: a worker that receives the message finds that the job is still claimed, and does not run it.
     ///
     /// It pauses while the worker cannot renew its leases. The renewal is also what tells a job that its connection is gone, so the
     /// job may be stuck, and only the message lets another worker take it over.
     pub async fn keep_hidden(&self, leases: &Leases) -> ! {
-        loop {
+        while self.message.is_some() {
             sleep(leases.until_hiding()).await;
             if !leases.is_overdue() {
                 self.settle(MessageAction::keep_for(leases.length));
             }
         }
+        std::future::pending().await
     }
 
     pub fn is_vacant(&self) -> bool {

@@ -188,7 +188,7 @@ fn source(
         let queue = crate::lambda::sqs::receiver::Receiver::new(&start.aws, url)?;
         return Ok(Box::new(super::source::Sqs::new(context, destination, queue)));
     }
-    Ok(Box::new(Outbox::new(context, destination)))
+    Ok(Box::new(Outbox::new(context, destination, options.concurrency_of(destination))))
 }
 
 async fn require_database(db: &PgPool, options: &Options, status: &Status) -> Result<(), Failed> {

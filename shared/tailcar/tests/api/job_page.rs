@@ -98,7 +98,7 @@ async fn job_whose_handler_named_no_reason_has_its_error_as_the_headline(db: PgP
 #[testkit::test(OwnSchema)]
 async fn message_counts_as_sent_only_if_it_was_published_before_the_job_ran(db: PgPool) {
     let by_message = "tailcar_claim_new_jobs('news', array(select job_id from outbox), '1 h')";
-    let by_worker = "tailcar_exchange('news', '{}', '{}', '{}', '{}', '{}', 1, '1 h', true, null, 0)";
+    let by_worker = "tailcar_exchange('news', '{}', '{}', 1, '1 h', '{}', null, 0)";
     for (claim, is_sent) in [(by_message, true), (by_worker, false)] {
         let id = testkit::jobs::queued_job(&db).await;
         execute(

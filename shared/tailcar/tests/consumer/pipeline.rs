@@ -142,7 +142,7 @@ async fn job_of_an_unknown_type_waits_whatever_its_age_and_one_of_an_unknown_des
     let states = sqlx::query_scalar::<_, String>(states).fetch_all(&db).await.unwrap();
     assert_eq!(states, ["PENDING 0", "DEAD 0", "RETRY 0", "RETRY 0"]);
 
-    execute(&db, "update outbox set next_attempt_at = now(), send_at = now(), hidden_until = null").await;
+    execute(&db, "update outbox set next_attempt_at = now(), send_at = now()").await;
     let deployed = mailer().handler(external(async |_: &Job<Flaky>| Ok::<_, Failure>(())));
     deployed.run_until(&db, until(&db, "select bool_or(status = 'SUCCEEDED') from jobs")).await.unwrap();
 }

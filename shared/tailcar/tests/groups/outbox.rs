@@ -197,7 +197,7 @@ impl Outbox {
         let steps = [
             "select tailcar_admit('sync')",
             "select tailcar_complete(array[job_id], array[claimed_by], null)
-               from tailcar_exchange('sync', '{}', '{}', '{}', '{}', '{}', 1, '1 hour', true, null, 0)
+               from tailcar_exchange('sync', '{}', '{}', 1, '1 hour', '{}', null, 0)
               where answer = 'won'",
         ];
         let (mut db, mut buffers) = (self.db.acquire().await.unwrap(), 0);
@@ -244,7 +244,7 @@ impl Outbox {
             format!("update {table} set {};", each.collect::<Vec<_>>().join(", "))
         };
         let updates = [
-            earlier("outbox", "next_attempt_at enqueued_at lease_until last_requeued_at send_at sent_at hidden_until unrunnable_since"),
+            earlier("outbox", "next_attempt_at enqueued_at lease_until last_requeued_at send_at sent_at unrunnable_since"),
             earlier("job_success", "enqueued_at finished_at sent_at"),
             earlier("job_death", "enqueued_at finished_at dismissed_at sent_at"),
             earlier("lane", "paused_at paused_until"),

@@ -124,7 +124,8 @@ async fn with_a_job_that_missed_the_rate(db: PgPool) -> Outbox {
 async fn worker_claims_only_the_jobs_that_the_rate_has_admitted(db: PgPool) {
     let outbox = with_a_job_that_missed_the_rate(db).await;
 
-    let won = "select string_agg(job_id, ' ') from tailcar_exchange('sync', '{}', '{}', '{}', '{}', '{}', 9, '1 hour', true, null, 0)
+    let won =
+        "select string_agg(job_id, ' ') from tailcar_exchange('sync', '{}', '{}', 9, '1 hour', '{}', null, 0)
                 where answer = 'won'";
 
     assert_eq!(outbox.text(won).await, job("1").id().to_string());

@@ -115,7 +115,8 @@ async fn every_kind_of_row_gets_its_answer_in_one_batch(db: PgPool) {
         assert_eq!(answered.wait.is_some(), matches!(expected, Held | Early), "{expected:?}");
     }
     let given: Vec<Answer> = answers.iter().map(|answered| answered.answer).collect();
-    assert!(Answer::ALL.iter().all(|answer| given.contains(answer)), "{given:?}");
+    // Only a worker is told what a job needs.
+    assert!(Answer::ALL.iter().all(|answer| given.contains(answer) || *answer == Answer::Needs), "{given:?}");
 }
 
 #[testkit::test(OwnSchema)]

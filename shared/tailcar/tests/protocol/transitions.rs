@@ -187,17 +187,3 @@ async fn retry_waits_by_the_database_clock_and_answers_that_wait(db: PgPool) {
         .unwrap();
     assert!((due - wait.as_secs_f64()).abs() < 5.0, "{due}");
 }
-
-#[testkit::test(OwnSchema)]
-async fn error_text_that_postgresql_refuses_does_not_keep_the_claim_open(db: PgPool) {
-    let id = queued_job(&db).await;
-    let claim = claimed(&db, &id).await.claim;
-
-    let text = format!("nul \0 and {}", "ü".repeat(100_000));
-    assert_matches!(
-        give_back::retry(&db, &claim, Duration::ZERO, &text).await.unwrap(),
-        ClaimEnd::Waiting { .. }
-    );
-
-    assert!(row(&db, &id).await["last_error"].as_str().unwrap().starts_with("nul  and ü"));
-}

@@ -9,6 +9,7 @@ mod log;
 mod long_poll;
 mod masking;
 mod migrating;
+mod offers;
 mod prefetch;
 mod receiving;
 mod refusals;

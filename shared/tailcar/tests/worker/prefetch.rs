@@ -114,7 +114,8 @@ async fn last_attempt_is_not_claimed_before_it_has_a_process(db: PgPool) {
 
     service.until_called(PROCESSES).await;
 
-    until_true(&db, &format!("select count(*) > {PROCESSES} from outbox where is_taken")).await;
+    // An exchange has locked the jobs that it has left.
+    until_true(&db, "select count(*) > 0 from outbox where status = 'PENDING' and xmax <> 0").await;
     let ever_claimed = "select count(*) from outbox where status <> 'PENDING'";
     assert_eq!(text(&db, ever_claimed).await, PROCESSES.to_string());
     service.answer();

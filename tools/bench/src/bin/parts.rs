@@ -125,7 +125,7 @@ async fn time_with(db: &PgPool, parts: u32) {
     for call in [
         "select tailcar_job_status(job_id) from job_waiting",
         "select tailcar_complete_or_fail(job_id, claimed_by, 0)
-           from tailcar_exchange('call', '{}', '{}', '{}', '{}', '{}', 1, '1 hour', true, null, 0)",
+           from tailcar_exchange('call', '{}', '{}', 1, '1 hour', '{}', null, 0)",
     ] {
         let (began, mut connection) = (Instant::now(), db.acquire().await.unwrap());
         for _ in 0..CALLS {

@@ -69,6 +69,10 @@ impl Claim {
         &self.job_id
     }
 
+    pub(crate) fn job_ref(&self) -> JobRef {
+        JobRef { job_id: self.job_id.clone(), redrive_generation: self.redrive_generation }
+    }
+
     /// The claim's token, which is unique for each claim.
     pub fn claimed_by(&self) -> Uuid {
         self.claimed_by
@@ -201,6 +205,15 @@ pub struct Answered {
     pub wait: Option<Duration>,
     /// The claimed job, if the answer is [`Answer::Won`].
     pub job: Option<ClaimedJob>,
+    /// What a worker lacks for the job, if the answer is [`Answer::Needs`].
+    pub unmet: Option<Unmet>,
+}
+
+/// The type of a job that a worker could not claim, and what it needs, in the words of the SQL function `tailcar_worker_needs`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unmet {
+    pub job_type: String,
+    pub needs: String,
 }
 
 /// Tries to claim the jobs of a batch of messages for `lease`. It claims only jobs that may run at the same time as others.
@@ -251,7 +264,7 @@ pub fn fill_in(
         }
         others => others?.into_iter(),
     };
-    let held = || Answered { answer: Answer::Held, wait: None, job: None };
+    let held = || Answered { answer: Answer::Held, wait: None, job: None, unmet: None };
     Ok(answers.into_iter().map(|answer| answer.or_else(|| others.next()).unwrap_or_else(held)).collect())
 }
 

@@ -4,7 +4,7 @@ use chrono::{DateTime, Utc};
 use sqlx::types::Uuid;
 use tracing::{error, info};
 
-use super::{Answered, Claim, ClaimedJob, JobRef};
+use super::{Answered, Claim, ClaimedJob, JobRef, Unmet};
 use crate::Error;
 use crate::attempt::answer::Answer;
 use crate::attempt::delegation::Delegation;
@@ -19,8 +19,7 @@ pub(crate) struct Row {
     pub job_id: Option<String>,
     pub answer: String,
     pub wait_ms: Option<i64>,
-    #[cfg_attr(not(feature = "worker"), expect(dead_code))]
-    pub send_round: Option<i32>,
+    pub needs: Option<String>,
     #[cfg_attr(not(feature = "worker"), expect(dead_code))]
     pub send_at: Option<DateTime<Utc>>,
     #[cfg_attr(not(feature = "worker"), expect(dead_code))]
@@ -64,19 +63,16 @@ impl Row {
         Ok(JobRef { job_id, redrive_generation })
     }
 
-    pub(crate) fn claimed(self) -> Result<ClaimedJob, Error> {
-        let asked = self.job_ref()?;
-        self.job(&asked.job_id).ok_or_else(unreadable)
-    }
-
-    pub(super) fn answered(self, asked: &JobRef) -> Result<Answered, Error> {
+    pub(crate) fn answered(mut self, asked: &JobRef) -> Result<Answered, Error> {
         let answer = Answer::parse(&self.answer).ok_or_else(unreadable)?;
         self.log_death(answer);
         let waits = matches!(answer, Answer::Held | Answer::Early);
         let wait = self.wait_ms.filter(|_| waits).map(milliseconds);
+        let unmet =
+            self.needs.take().zip(self.job_type.clone()).map(|(needs, job_type)| Unmet { job_type, needs });
         let won = answer == Answer::Won;
         let job = if won { Some(self.job(&asked.job_id).ok_or_else(unreadable)?) } else { None };
-        Ok(Answered { answer, wait, job })
+        Ok(Answered { answer, wait, job, unmet })
     }
 
     /// Logs the reason if the claim statement has made the job DEAD instead of claiming it. No handler runs for that job, so

@@ -136,7 +136,7 @@ impl Filter {
                and ($2::text is null or job_type = $2)
                and ($3::text is null or destination = $3)
                and ($7::text is null or turn_group = $7)
-               and (not $4 or greatest(next_attempt_at, send_at, hidden_until) > now())
+               and (not $4 or greatest(next_attempt_at, send_at) > now())
                and ($6::bigint is null
                     or greatest(created_at, case when $4 then last_requeued_at end)
                        <= (select acted_at from tailcar_outbox.operator_action where action_id = $6))

@@ -98,7 +98,7 @@ pub async fn resume(db: impl PgExecutor<'_>, order: &LaneOrder) -> Result<Report
             select job_id, greatest(next_attempt_at, now()) as due_at
               from tailcar_outbox.outbox
              where job_id = any(array(table oldest)) and (lease_until > now()) is not true
-               and (sent_at is not null or greatest(send_at, hidden_until) > greatest(next_attempt_at, now()))
+               and (sent_at is not null or send_at > greatest(next_attempt_at, now()))
                for no key update skip locked
         ), resent as materialized (
             select tailcar_outbox.tailcar_resend(array_agg(job_id), array_agg(due_at)) from delayed

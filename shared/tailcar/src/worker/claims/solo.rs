@@ -1,7 +1,7 @@
 //! Keeps a Python worker with `--threads` from claiming a job that needs a process to itself while no such process is free.
 //!
-//! A destination's messages are fetched for idle threads, whatever their jobs' types. The message of such a job therefore waits
-//! for a process before the job is claimed. If that takes too long, only the message is postponed, and the job stays as it was.
+//! A destination takes jobs for its idle threads, whatever their types. So for such a job a task first waits for a process, and then
+//! claims. If that takes too long, the job stays as it was, and the worker tries again later.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,9 +13,9 @@ use crate::pipeline::router::Router;
 use crate::worker::capacity::SoloProcesses;
 use crate::worker::context::Context;
 
-/// How long any message may wait. It is short, since the message takes the slot of a job that a thread could run.
+/// How long any task may wait. It is short, since the task takes the slot of a job that a thread could run.
 const BRIEF_WAIT: Duration = Duration::from_secs(1);
-/// For about how long a message is postponed. It is short, or the processes would stand idle at the end of a backlog.
+/// About how soon the worker tries again. It is short, or the processes would stand idle at the end of a backlog.
 pub(super) const POSTPONEMENT: Duration = Duration::from_secs(2);
 
 pub(super) struct SoloQueue {
@@ -44,7 +44,7 @@ impl SoloQueue {
         self.processes.job_types.contains(job_type)
     }
 
-    /// Waits for a free process, and returns `None` if the message should be postponed instead.
+    /// Waits for a free process, and returns `None` if the worker should try again later.
     pub async fn reserve(&self, long_wait: Duration) -> Option<SemaphorePermit<'_>> {
         let patience = async {
             if let Ok(_waiting) = timeout(BRIEF_WAIT, self.long_waits.acquire()).await {

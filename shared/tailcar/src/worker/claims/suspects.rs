@@ -5,40 +5,37 @@
 //! the job at fault crashes again, which makes it a *culprit*. A suspect is also kept from running beside any job's last
 //! attempt, because a crash would make that job DEAD.
 
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
-use tokio::sync::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard, Semaphore};
+use tokio::sync::{Mutex, OwnedMutexGuard, OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, Semaphore};
 use tokio::time::{sleep, timeout};
 
-use super::history::{History, Lease};
-use crate::job::{Backoff, JobId};
+use super::offer::{Need, Needs};
+use crate::job::JobId;
 use crate::worker::leases::Leases;
 
-/// After this many crashes in a row a job is a *suspect*: it may be what kills its process, so it is kept apart from other
-/// suspects. One crash is not enough, since a single crash is usually due to the machine or a deploy.
-const SUSPECT_CRASHES: u32 = 2;
 /// A job that has crashed repeatedly (a *suspect*) does not run beside a job that is on its last attempt. Whichever runs first
 /// blocks the other for at most this many lease lengths. There has to be a limit, since a job may run for ever.
 pub(super) const LAST_ATTEMPTS_LEASES: u32 = 10;
 /// Jobs that have crashed repeatedly (*suspects*) run one at a time, but one blocks the next for at most this many lease lengths.
 const SUSPECTS_LEASES: u32 = 120;
-/// The longest backoff, in lease lengths, before a worker takes over a job that has crashed even while it ran apart from other
-/// crashed jobs.
-const WAIT_LEASES: u32 = 120;
 /// How many jobs that have crashed repeatedly may wait in a worker while another such job runs. Each of them uses up some of its
 /// destination's concurrency. Crashed jobs are fetched before all others, so without a limit they could use all of it.
 const WAITING_MAX: usize = 3;
+
+/// Keeps suspects from starting. All the last attempts that one statement claims share it.
+pub(in crate::worker) type LastAttempts = Arc<OwnedRwLockReadGuard<()>>;
 
 /// The locks that isolate *suspects*, which are jobs that have crashed repeatedly. A worker runs one suspect at a time, and never
 /// beside a job that is on its last attempt.
 pub(crate) struct Exclusion {
     /// A job that has crashed repeatedly holds this lock while it runs, so that only one such job runs at a time.
-    suspect: Mutex<()>,
+    suspect: Arc<Mutex<()>>,
     waiting_suspects: Semaphore,
     /// Jobs on their last attempt hold this lock for reading, and a job that has crashed repeatedly holds it for writing. So
     /// another crash of that job cannot use up anybody's last attempt.
-    last_attempts: RwLock<()>,
+    last_attempts: Arc<RwLock<()>>,
     waits: std::sync::Mutex<Waits>,
 }
 
@@ -57,9 +54,9 @@ struct Waits {
 impl Default for Exclusion {
     fn default() -> Self {
         Self {
-            suspect: Mutex::default(),
+            suspect: Arc::default(),
             waiting_suspects: Semaphore::new(WAITING_MAX),
-            last_attempts: RwLock::default(),
+            last_attempts: Arc::default(),
             waits: std::sync::Mutex::default(),
         }
     }
@@ -72,21 +69,29 @@ impl Exclusion {
     pub(super) async fn enter(
         &self,
         job_id: &JobId,
-        history: &History,
+        needs: &Needs,
         patience: Duration,
-    ) -> Option<ExclusionGuard<'_>> {
-        match history.attempts_left {
-            1.. if is_suspect(history) => {
-                let guard = self.enter_as_suspect(job_id, patience).await;
-                guard.or_else(|| self.record_giving_up(|waits| &mut waits.of_suspect))
-            }
-            1 => {
-                let guard =
-                    timeout(patience, self.last_attempts.read()).await.map(ExclusionGuard::LastAttempt);
-                guard.ok().or_else(|| self.record_giving_up(|waits| &mut waits.of_last_attempt))
-            }
-            _ => Some(ExclusionGuard::Other),
+    ) -> Option<ExclusionGuard> {
+        if needs.has(Need::Suspect) {
+            let guard = self.enter_as_suspect(job_id, patience).await;
+            guard.or_else(|| self.record_giving_up(|waits| &mut waits.of_suspect))
+        } else if needs.has(Need::LastAttempt) {
+            let guard = timeout(patience, Arc::clone(&self.last_attempts).read_owned()).await;
+            let guard = guard.map(|guard| ExclusionGuard::LastAttempt(Arc::new(guard)));
+            guard.ok().or_else(|| self.record_giving_up(|waits| &mut waits.of_last_attempt))
+        } else {
+            Some(ExclusionGuard::Other)
         }
+    }
+
+    /// Returns the lock under which last attempts may start, unless a suspect runs or is about to.
+    pub(super) fn try_last_attempts(&self) -> Option<LastAttempts> {
+        Arc::clone(&self.last_attempts).try_read_owned().ok().map(Arc::new)
+    }
+
+    /// Records which suspect holds the locks, and since when.
+    pub(super) fn name_suspect(&self, job_id: &JobId) {
+        self.waits().suspect = Some((job_id.clone(), Instant::now()));
     }
 
     /// If other jobs are waiting for a running job that has crashed repeatedly (a *suspect*), returns that job's id, and how much
@@ -104,18 +109,15 @@ impl Exclusion {
         Some((job_id, left))
     }
 
-    async fn enter_as_suspect(&self, job_id: &JobId, patience: Duration) -> Option<ExclusionGuard<'_>> {
+    async fn enter_as_suspect(&self, job_id: &JobId, patience: Duration) -> Option<ExclusionGuard> {
         let _waiting = self.waiting_suspects.try_acquire().ok()?;
-        let suspect = timeout(patience, self.suspect.lock()).await.ok()?;
-        self.waits().suspect = Some((job_id.clone(), Instant::now()));
-        let last_attempts = self.last_attempts.write().await;
-        // The wait for the lock above may have been long. The time is set again, because it is used to report when the locks will
-        // be released, and `ExclusionGuard::expire` starts its timer only after that wait.
-        self.waits().suspect = Some((job_id.clone(), Instant::now()));
+        let suspect = timeout(patience, Arc::clone(&self.suspect).lock_owned()).await.ok()?;
+        self.name_suspect(job_id);
+        let last_attempts = Arc::clone(&self.last_attempts).write_owned().await;
         Some(ExclusionGuard::Suspect(suspect, last_attempts))
     }
 
-    fn record_giving_up(&self, kind: fn(&mut Waits) -> &mut Option<Instant>) -> Option<ExclusionGuard<'_>> {
+    fn record_giving_up(&self, kind: fn(&mut Waits) -> &mut Option<Instant>) -> Option<ExclusionGuard> {
         *kind(&mut self.waits()) = Some(Instant::now());
         None
     }
@@ -126,74 +128,40 @@ impl Exclusion {
 }
 
 #[derive(Default)]
-pub(in crate::worker) enum ExclusionGuard<'a> {
-    Suspect(MutexGuard<'a, ()>, RwLockWriteGuard<'a, ()>),
-    LastAttempt(RwLockReadGuard<'a, ()>),
+pub(in crate::worker) enum ExclusionGuard {
+    Suspect(OwnedMutexGuard<()>, OwnedRwLockWriteGuard<()>),
+    LastAttempt(LastAttempts),
     #[default]
     Other,
 }
 
-impl ExclusionGuard<'_> {
+impl ExclusionGuard {
     /// Releases each of the job's locks once its time limit has passed, so that a job that runs for very long does not block
     /// other jobs for ever. It never returns, and is dropped when the job ends.
     pub async fn expire(self, lease: Duration) -> ! {
-        sleep(lease * LAST_ATTEMPTS_LEASES).await;
         match self {
             Self::Suspect(_suspect, last_attempts) => {
+                sleep(lease * LAST_ATTEMPTS_LEASES).await;
                 drop(last_attempts);
                 sleep(lease * (SUSPECTS_LEASES - LAST_ATTEMPTS_LEASES)).await;
             }
-            Self::LastAttempt(shared) => drop(shared),
+            Self::LastAttempt(_shared) => sleep(lease * LAST_ATTEMPTS_LEASES).await,
             Self::Other => {}
         }
         std::future::pending().await
     }
 }
 
-pub(super) fn is_suspect(history: &History) -> bool {
-    history.crashes >= SUSPECT_CRASHES
-}
-
-pub(super) fn is_culprit(history: &History) -> bool {
-    history.lease.is_some() && history.crashes > SUSPECT_CRASHES
-}
-
-/// Returns how long to wait for the job of a crashed worker, if this worker has started too recently to take it over. The caller
-/// keeps part of the destination's concurrency free for the job during that wait.
+/// Returns the time until this worker may take jobs over; zero if it may now.
 ///
-/// The worker would otherwise use all its concurrency for new jobs. If those run for long, or if this worker crashes too, the
-/// crashed job would never run.
-pub(super) fn wait_in_slot(history: &History, leases: &Leases) -> Option<Duration> {
-    let has_crashed = matches!(history.lease, Some(Lease::Ended(_))) && !is_culprit(history);
-    Some(wait(history, leases)).filter(|wait| has_crashed && leases.is_new() && !wait.is_zero())
-}
-
-/// Returns the time until the job may be taken over or made DEAD; zero if that may happen now.
-///
-/// A lease that has ended does not prove that the job's worker is dead. Two more conditions give a live worker time to renew it:
-///
-/// - The lease has been over for three renewal intervals.
-/// - This worker has itself been able to renew leases for half a lease. Otherwise an outage or a stall may have kept both
-///   workers from writing.
-pub(super) fn wait(history: &History, leases: &Leases) -> Duration {
-    let ended = match history.lease {
-        None => return Duration::ZERO,
-        Some(Lease::Lasts(left)) => return left,
-        Some(Lease::Ended(since)) => since,
-        Some(Lease::Locked) => Duration::ZERO,
-    };
-    let (ended_min, renewable_min) = if is_culprit(history) && history.attempts_left > 0 {
-        // A *culprit* has crashed even while it ran apart from other crashed jobs, so it will probably kill this worker too. It
-        // waits longer, so that jobs with fewer crashes can finish first.
-        let backoff = Backoff { base: leases.length, cap: leases.length * WAIT_LEASES };
-        (backoff.delay(history.crashes - SUSPECT_CRASHES, 1.0), leases.length)
-    } else {
-        (3 * leases.interval(), leases.length / 2)
-    };
-    let until_proven = match renewable_min.saturating_sub(leases.renewable_for()) {
+/// A lease that has ended does not prove that the job's worker is dead. This worker must itself have been able to renew leases for
+/// half a lease, or an outage or a stall may have kept both from writing. A culprit will probably kill this worker too, so it waits
+/// for a whole lease, in which jobs with fewer crashes can finish.
+pub(super) fn until_takeover(leases: &Leases, is_culprit: bool) -> Duration {
+    let needed = if is_culprit { leases.length } else { leases.length / 2 };
+    match needed.saturating_sub(leases.renewable_for()) {
         Duration::ZERO => Duration::ZERO,
         // `renewable_for` grows only with each heartbeat, so checking again sooner would be pointless.
         missing => missing.max(leases.interval()),
-    };
-    until_proven.max(ended_min.saturating_sub(ended))
+    }
 }

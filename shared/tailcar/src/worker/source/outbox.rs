@@ -8,7 +8,6 @@
 //! its writer was slow, its row was locked, or its worker has crashed. So once there is no backlog, each read also covers the few
 //! seconds before the cursor, and the `poller` searches for older jobs.
 
-use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,18 +17,18 @@ use sqlx::{Connection, PgConnection};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
-use super::exchange::{Content, Exchange};
+use super::exchange::{BEGIN, Exchange};
+use super::search::Searches;
 use super::{Done, Exchanged, Received, Room, Source};
 use crate::Error;
 use crate::attempt::answer::MessageAction;
-use crate::attempt::claim::JobRef;
-use crate::consumer::delivery::Delivery;
 use crate::database::bounded_pool::{Kept, SPARE_TIME};
+use crate::database::throttle::Throttle;
 use crate::fault::FaultPoint;
-use crate::job::{Backoff, event_id};
 use crate::process::Failed;
 use crate::relay::admission::Gate;
-use crate::relay::outbox::{Cursor, EventKey};
+use crate::relay::outbox::Cursor;
+use crate::worker::claims::offer::Offer;
 use crate::worker::context::Context;
 
 /// The most jobs that one statement claims. None of them starts before the statement has ended, so a much larger batch would delay
@@ -41,7 +40,7 @@ const SPLIT_MIN: usize = 25;
 /// An exchange is split only while this many of the worker's connections are free: two for itself, and one that is left to the
 /// other destinations.
 const FREE_TO_SPLIT: usize = 3;
-/// While a destination runs as many jobs as it may, it waits this long before it runs a statement only to acknowledge messages or
+/// While a destination runs as many jobs as it may, it waits this long before it runs a statement only
 /// to apply group and rate limits. A job may end meanwhile, and the statement that fetches its replacement then does that work
 /// too.
 const CHORE_DELAY: Duration = Duration::from_millis(100);
@@ -49,14 +48,7 @@ const CHORE_DELAY: Duration = Duration::from_millis(100);
 /// limits allow to run. It has to go on even then, or retries and scheduled jobs that become due meanwhile would lose their place
 /// in line.
 const ADMISSION_SPACING: Duration = Duration::from_secs(1);
-/// The backoff of a job whose row another transaction has locked since it was taken. It grows with the number of takes.
-const LOCKED: Backoff = Backoff { base: Duration::from_secs(1), cap: Duration::from_secs(10) };
-/// Begins a transaction for the statement that completes and fetches jobs. If the worker freezes before its commit, the idle
-/// timeout ends the transaction and so frees its row locks.
-const BEGIN: &str =
-    "begin isolation level read committed; set local idle_in_transaction_session_timeout = '10s'";
 
-#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(in crate::worker) struct Outbox {
     worker: Arc<Context>,
     destination: &'static str,
@@ -64,44 +56,48 @@ pub(in crate::worker) struct Outbox {
     cursor: Option<Cursor>,
     /// Whether the last exchange has taken as many jobs as it asked for, so that more may be due. It is true before the first.
     has_backlog: bool,
-    /// The jobs that the next statement has to hide. They are keyed by receipt, so that a later wait replaces an earlier one.
-    hidden: BTreeMap<String, Duration>,
+    searches: Arc<Searches>,
+    /// Spaces out the reads from an earlier position while they have to pass over the jobs of `searches`, which may be very many.
+    rewinds: Throttle,
     /// Whether a job has ended since the last exchange, other than by being completed in one.
     has_ended: bool,
     exchanged_at: Instant,
     /// The connections of the last exchange, in case the next one follows closely. Only a split exchange uses the second.
     connections: [Option<Kept>; 2],
-    has_failed: bool,
-    may_claim: bool,
+    /// Whether the latest jobs had attempts to spare, and needed nothing.
+    were_plain: bool,
 }
 
 impl Outbox {
-    pub fn new(worker: &Arc<Context>, destination: &'static str) -> Self {
+    pub fn new(worker: &Arc<Context>, destination: &'static str, concurrency: usize) -> Self {
         Self {
             worker: Arc::clone(worker),
             destination,
             gate: Gate::default(),
             cursor: None,
             has_backlog: true,
-            hidden: BTreeMap::new(),
+            searches: Arc::new(Searches::new(concurrency)),
+            rewinds: Throttle::default(),
             has_ended: false,
             exchanged_at: Instant::now(),
             connections: [None, None],
-            has_failed: false,
-            may_claim: true,
+            were_plain: true,
         }
     }
 
     async fn until_next_exchange(&self, room: Room) {
-        let spacing = match (room, self.hidden.is_empty() && !self.has_ended) {
+        let spacing = match (room, self.has_ended) {
             // A job has ended. It may have enqueued another, so the next exchange is due at once.
-            (Room::For(1..), false) => return,
-            (Room::For(1..), true) => {
-                return drop(timeout(self.gate.wait(), self.worker.poller.until_due(self.destination)).await);
+            (Room::For(1..), true) => return,
+            (Room::For(1..), false) => {
+                return tokio::select! {
+                    _ = timeout(self.gate.wait(), self.worker.poller.until_due(self.destination)) => {}
+                    () = self.searches.has_next.notified() => {}
+                };
             }
-            (Room::For(0), true) if !self.gate.has_work() => ADMISSION_SPACING,
-            (Room::Closed, _) if self.hidden.is_empty() || self.has_failed => Duration::MAX,
-            _ => CHORE_DELAY,
+            (Room::For(0), false) if !self.gate.has_work() => ADMISSION_SPACING,
+            (Room::For(0), _) => CHORE_DELAY,
+            (Room::Closed, _) => Duration::MAX,
         };
         sleep(spacing.saturating_sub(self.exchanged_at.elapsed())).await;
     }
@@ -177,47 +173,64 @@ impl Outbox {
         mut asked: Exchange<'_>,
         room: Room,
     ) -> Result<Exchanged, Error> {
-        let wanted = if let Room::For(most) = room { most.min(TAKEN_MAX) } else { 0 };
-        if room != Room::Closed
+        let wanted = room.size().min(TAKEN_MAX);
+        let is_open = room != Room::Closed
             && self.gate.open(&mut *db, self.destination).await?
-            && !self.worker.leases.is_closing()
-        {
-            asked.most = wanted;
+            && !self.worker.leases.is_closing();
+        // The jobs that earlier exchanges have left go first.
+        let mut searches = self.searches.begin(if is_open { wanted } else { 0 });
+        asked.most = if is_open { wanted - searches.len() } else { 0 };
+        asked.offer.skipped = self.searches.skipped();
+        asked.offer.skipped.retain(|needs| !asked.offer.granted.includes(needs));
+        let skips = !asked.offer.skipped.is_empty();
+        let (began, rewinds) = (Instant::now(), asked.most > 0 && (!skips || self.rewinds.is_due()));
+        asked.after = self.next_position(rewinds);
+
+        let answer = asked.run(&mut *db).await?;
+        if skips && rewinds {
+            self.rewinds.record(began.elapsed());
         }
-        asked.may_claim = self.may_claim;
-        asked.after = self.next_position();
-        let mut answer = asked.run(&mut *db).await?;
         self.cursor = answer.cursor.or(self.cursor);
         if wanted > 0 {
-            self.has_backlog = answer.events.len() == wanted;
+            self.has_backlog = answer.read + searches.len() == wanted;
         }
-        if answer.events.len() < wanted {
-            self.hand_to_poller(&asked, !answer.events.is_empty());
+        if answer.read + searches.len() < wanted {
+            self.hand_to_poller(&asked, answer.read > 0);
         }
-        if answer.events.iter().any(|(_, content)| matches!(content, Content::Taken { .. })) {
-            self.gate.sift(db, &mut answer.events, |(key, _)| &key.event_id).await?;
+        if answer.read > 0 {
+            self.were_plain = answer.left.is_empty()
+                && answer.claimed.iter().all(|job| job.claim.attempt_count() < job.max_attempts);
         }
-        let received = (room != Room::Closed).then(|| answer.events.into_iter().map(received).collect());
-        Ok(Exchanged { completions: answer.completions, received })
+        self.searches.record(self.cursor.unwrap_or(Cursor::START), answer.left);
+        searches.extend(self.searches.begin(asked.most - answer.claimed.len()));
+        let claimed = answer.claimed.into_iter().map(|job| Received::Claimed(Box::new(job)));
+        let received = searches.into_iter().map(Received::Search).chain(claimed);
+        Ok(Exchanged {
+            completions: answer.completions,
+            received: (room != Room::Closed).then(|| received.collect()),
+        })
     }
 
     /// Returns the position from which the next events are read. That is normally a few seconds before the cursor, to find events
     /// that were committed late. In a backlog it is the cursor itself, since those few seconds may contain very many events that
     /// every read would have to pass again.
-    fn next_position(&mut self) -> Option<Cursor> {
+    fn next_position(&mut self, rewinds: bool) -> Option<Cursor> {
         let rescans = &self.worker.poller.rescans;
         let Some(cursor) = &mut self.cursor else {
             rescans.add(self.destination);
             return None;
         };
-        rescans.rewind(self.destination, cursor);
+        if rewinds {
+            rescans.rewind(self.destination, cursor);
+            self.searches.rewind(*cursor);
+        }
         Some(if self.has_backlog { *cursor } else { cursor.with_overlap() })
     }
 
     /// Marks the destination as idle, so that the poller wakes it when it has work again. Call it after a statement that has
     /// fetched all due events.
     fn hand_to_poller(&mut self, asked: &Exchange<'_>, has_taken: bool) {
-        let is_active = has_taken || !asked.done.is_empty() || self.has_ended || !asked.hidden.is_empty();
+        let is_active = has_taken || !asked.done.is_empty() || self.has_ended;
         match self.gate.is_used() {
             // The destination has group or rate limits, and the jobs just completed may have made room for others. So it is not
             // marked as idle, and fetches again at once.
@@ -245,18 +258,20 @@ impl Source for Outbox {
         })
     }
 
-    fn exchange<'a>(&'a mut self, done: &'a [Done], room: Room) -> BoxFuture<'a, Result<Exchanged, Failed>> {
+    fn exchange<'a>(
+        &'a mut self,
+        done: &'a [Done],
+        room: Room,
+        offer: &'a Offer,
+    ) -> BoxFuture<'a, Result<Exchanged, Failed>> {
         Box::pin(async move {
             let worker = Arc::clone(&self.worker);
             worker.poller.unwatch(self.destination);
-            let mut asked = Exchange::new(self.destination, worker.leases.length);
-            for Done { claim, receipt } in done {
-                self.hidden.remove(receipt);
-                asked.done.push(claim);
-            }
-            for (receipt, wait) in &self.hidden {
-                asked.hidden.push((key(receipt)?, *wait));
-            }
+            let asked = Exchange {
+                done: done.iter().map(|done| &done.claim).collect(),
+                offer: offer.clone(),
+                ..Exchange::new(self.destination, worker.leases.length)
+            };
             if self.exchanged_at.elapsed() >= SPARE_TIME {
                 self.connections = [None, None];
             }
@@ -266,42 +281,19 @@ impl Source for Outbox {
                 self.exchange_whole(asked, room).await
             };
             self.exchanged_at = Instant::now();
-            self.has_failed = exchanged.is_err();
             if !exchanged.as_ref().is_err_and(Error::is_transient) {
-                self.hidden.clear();
                 self.has_ended = false;
             }
             Ok(exchanged?)
         })
     }
 
-    fn leave_jobs_unclaimed(&mut self) {
-        self.may_claim = false;
-    }
-
     fn allows_prefetch(&self) -> bool {
-        self.may_claim && !self.gate.counts_starts()
+        self.were_plain && !self.gate.counts_starts()
     }
 
-    fn settle(&mut self, receipt: String, action: MessageAction) {
-        if let Some(wait) = action.wait() {
-            self.hidden.insert(receipt, wait);
-        } else if action != MessageAction::Keep {
-            // The statement that ended the job, or asked for a new message, has left nothing to delete.
-            self.hidden.remove(&receipt);
-            self.has_ended = true;
-        }
-    }
-
-    fn postpone_locked(&mut self, receipt: String, _: u32) {
-        let takes = key(&receipt).map_or(0, |key| key.send_round.unsigned_abs());
-        self.hidden.insert(receipt, LOCKED.delay(takes, 1.0));
-    }
-
-    fn close(mut self: Box<Self>) -> BoxFuture<'static, Result<(), Failed>> {
-        Box::pin(async move {
-            if self.hidden.is_empty() { Ok(()) } else { self.exchange(&[], Room::Closed).await.map(drop) }
-        })
+    fn settle(&mut self, _: Option<(String, MessageAction)>) {
+        self.has_ended = true;
     }
 }
 
@@ -316,26 +308,4 @@ async fn keep_briefly(
     if timeout(SPARE_TIME, other).await.is_err() {
         *connection = None;
     }
-}
-
-fn received((EventKey { event_id: job_id, send_round }, content): (EventKey, Content)) -> Received {
-    let message_id =
-        |job_type: &str, asked: &JobRef| event_id(job_type, &asked.job_id, asked.redrive_generation);
-    let (message_id, asked, job) = match content {
-        Content::Taken { job_type, asked } => (message_id(&job_type, &asked), asked, None),
-        Content::Claimed(job) => {
-            let asked = JobRef {
-                job_id: job.claim.job_id().clone(),
-                redrive_generation: job.claim.redrive_generation(),
-            };
-            (message_id(&job.job_type, &asked), asked, Some(*job))
-        }
-    };
-    let receipt_handle = Some(format!("{send_round}:{job_id}"));
-    Received { delivery: Delivery { message_id, receipt_handle, receives: 1, asked: Ok(asked) }, job }
-}
-
-fn key(receipt: &str) -> Result<EventKey, Failed> {
-    let (round, event_id) = receipt.split_once(':').ok_or("the receipt has no round")?;
-    Ok(EventKey { event_id: event_id.to_owned(), send_round: round.parse()? })
 }

@@ -21,6 +21,7 @@ use crate::consumer::delivery::Delivery;
 use crate::lambda::sqs::receiver::Receiver;
 use crate::process::Failed;
 use crate::process::telemetry::Chain;
+use crate::worker::claims::offer::Offer;
 use crate::worker::context::Context;
 
 /// How long a stopping worker waits for its last long poll to return. The worker makes the messages of that poll visible again,
@@ -61,7 +62,7 @@ impl Sqs {
         for (done, _) in
             done.iter().zip(&completions).filter(|(_, completion)| **completion == Completion::Done)
         {
-            self.settle(done.receipt.clone(), MessageAction::Delete);
+            self.settle(done.receipt.clone().map(|receipt| (receipt, MessageAction::Delete)));
         }
         Ok(completions)
     }
@@ -79,7 +80,7 @@ impl Sqs {
     fn give_back(&mut self) {
         let deliveries = self.polled.take().into_iter().flatten().flatten();
         for receipt in deliveries.filter_map(|delivery| delivery.receipt_handle) {
-            self.settle(receipt, MessageAction::keep_for(Duration::ZERO));
+            self.settle(Some((receipt, MessageAction::keep_for(Duration::ZERO))));
         }
     }
 
@@ -108,7 +109,12 @@ impl Source for Sqs {
         })
     }
 
-    fn exchange<'a>(&'a mut self, done: &'a [Done], room: Room) -> BoxFuture<'a, Result<Exchanged, Failed>> {
+    fn exchange<'a>(
+        &'a mut self,
+        done: &'a [Done],
+        room: Room,
+        _: &'a Offer,
+    ) -> BoxFuture<'a, Result<Exchanged, Failed>> {
         Box::pin(async move {
             // This starts the next long poll, or collects the result of the last one. The destination's loop normally does that
             // through `until_due`, but it skips that call for as long as it has finished jobs to complete.
@@ -120,18 +126,14 @@ impl Source for Sqs {
                 return Err(error);
             }
             let completions = if done.is_empty() { Vec::new() } else { self.complete(done).await? };
-            let unclaimed = |delivery| Received { delivery, job: None };
-            let received = self.take_polled(room).map(|polled| polled.into_iter().map(unclaimed).collect());
+            let received =
+                self.take_polled(room).map(|polled| polled.into_iter().map(Received::Message).collect());
             Ok(Exchanged { completions, received })
         })
     }
 
-    fn settle(&mut self, receipt: String, action: MessageAction) {
-        drop(self.settler.unbounded_send((receipt, action)));
-    }
-
-    fn postpone_locked(&mut self, receipt: String, receives: u32) {
-        self.settle(receipt, MessageAction::next_turn(receives));
+    fn settle(&mut self, message: Option<(String, MessageAction)>) {
+        drop(message.map(|message| self.settler.unbounded_send(message)));
     }
 
     fn close(mut self: Box<Self>) -> BoxFuture<'static, Result<(), Failed>> {

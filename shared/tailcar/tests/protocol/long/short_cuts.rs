@@ -38,7 +38,7 @@ const EVERY_STATE: &str = "
 
 /// Each answer with its job, and each job's row, without times and holders.
 async fn result(db: impl PgExecutor<'_>, answers: Vec<Answered>) -> (Vec<String>, Vec<Value>) {
-    let told = answers.into_iter().map(|Answered { answer, wait, job }| {
+    let told = answers.into_iter().map(|Answered { answer, wait, job, .. }| {
         let job = job.map(|job| {
             let counts =
                 (job.claim.attempt_count(), job.claim.blocked_count(), job.claim.redrive_generation());

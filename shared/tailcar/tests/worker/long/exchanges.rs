@@ -184,17 +184,14 @@ async fn exchange_reads_neither_the_backlog_nor_what_an_old_snapshot_keeps(db: P
     add(&db, Call {}, 4_000).await;
     let _snapshot =
         db.begin_with("begin isolation level repeatable read; select from job limit 1").await.unwrap();
-    let take = |most, after| Exchange { most, after, may_claim: true, ..Exchange::new("calls", HOUR) };
+    let take = |most, after| Exchange { most, after, ..Exchange::new("calls", HOUR) };
     let first = take(2_000, None).run(&db).await.unwrap();
     let mut next = take(10, first.cursor);
-    for (_, content) in &first.events[..10] {
-        let tailcar::worker::source::exchange::Content::Claimed(job) = content else { panic!("it is new") };
-        next.done.push(&job.claim);
-    }
+    next.done.extend(first.claimed[..10].iter().map(|job| &job.claim));
     let mut tx = db.begin().await.unwrap();
     let before: i64 = sqlx::query_scalar(READ).fetch_one(&mut *tx).await.unwrap();
 
-    assert_eq!(next.run(&mut *tx).await.unwrap().events.len(), 10);
+    assert_eq!(next.run(&mut *tx).await.unwrap().claimed.len(), 10);
 
     let read = sqlx::query_scalar::<_, i64>(READ).fetch_one(&mut *tx).await.unwrap() - before;
     assert!((10..200).contains(&read), "{read}");

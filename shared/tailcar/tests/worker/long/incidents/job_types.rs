@@ -87,7 +87,7 @@ async fn only_job_of_a_type_that_fails_beside_good_types_is_a_problem_after_a_qu
     add(&db, Call {}, 50).await;
     until_true(&db, ALL_DONE).await;
     add(&db, Reset {}, 1).await;
-    let retry_now = "update outbox set next_attempt_at = now(), send_at = now(), hidden_until = null where status = 'RETRY'";
+    let retry_now = "update outbox set next_attempt_at = now(), send_at = now() where status = 'RETRY'";
     until(async || {
         execute(&db, retry_now).await;
         text(&db, "select count(*) >= 6 from job_failure").await == "true"

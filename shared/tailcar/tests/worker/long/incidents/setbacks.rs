@@ -5,7 +5,7 @@ use tailcar::Limit;
 use super::*;
 
 /// Makes waiting jobs due at once, as if their backoffs had passed.
-const BACKOFFS_PASS: &str = "update outbox set next_attempt_at = now(), send_at = now(), hidden_until = null
+const BACKOFFS_PASS: &str = "update outbox set next_attempt_at = now(), send_at = now()
                               where status = 'RETRY' and turn_group is null";
 
 #[testkit::test(OwnSchema)]

@@ -44,7 +44,7 @@ async fn enqueue_both(db: &PgPool, payload: &str) {
 /// Returns whether any job was waiting.
 async fn skip_waits(db: &PgPool) -> bool {
     let skip = "update outbox
-                   set next_attempt_at = now(), send_at = case when send_at is not null then now() end, hidden_until = null
+                   set next_attempt_at = now(), send_at = case when send_at is not null then now() end
                  where job_id in (select job_id from outbox where status = 'RETRY' and next_attempt_at > now()
                                      for no key update skip locked)";
     sqlx::raw_sql(skip).execute(db).await.unwrap().rows_affected() > 0

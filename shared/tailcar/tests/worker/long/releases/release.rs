@@ -198,7 +198,7 @@ impl Consumer {
 async fn deliver(db: &PgPool, lambda: &RuntimeApi) {
     execute(db, "select tailcar_admit('default')").await;
     let send = "update outbox set send_at = null, sent_at = now(), is_taken = false
-                 where destination = 'default' and send_at <= now() and (greatest(hidden_until, lease_until) > now()) is not true
+                 where destination = 'default' and send_at <= now() and (lease_until > now()) is not true
                 returning job_id, tailcar_message(1, job_type, job_id, redrive_generation)";
     let sent: Vec<(String, String)> = sqlx::query_as(send).fetch_all(db).await.unwrap();
     let mut messages: Vec<_> = sent.iter().map(|(id, body)| (id.as_str(), body.clone())).collect();

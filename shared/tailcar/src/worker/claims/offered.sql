@@ -1,0 +1,11 @@
+-- claims::offered
+--
+-- $1 destination, $2 job ids and $3 their generations, $4 lease, $5 the worker's offer, $6 whether the jobs have no messages.
+select answer as "answer!", ceil(extract(epoch from wait) * 1000)::bigint as wait_ms, needs, job_id, job_type, redrive_generation,
+       workflow_generation, send_at, sequence, claimed_by, lease_until, attempt_count, max_attempts, blocked_count,
+       deferred_count, enqueued_at, (date_part('epoch', now() - enqueued_at) * 1000)::bigint as age_ms, last_ending, last_error,
+       dead_reason, payload::text, unset_fields::text, job_key, group_name, trace_header, artifact_key, artifact_offset,
+       artifact_length, dataset, window_start, window_generation, death::text, parent_id, step, checkpoint::text, parts::text
+  from unnest($2::text[], $3::integer[]) with ordinality as asked (id, generation, place)
+ cross join tailcar_outbox.tailcar_claim_offered($1, id, generation, $4, $5::text::jsonb, $6)
+ order by place
