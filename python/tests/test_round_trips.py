@@ -44,9 +44,9 @@ def add_tasks(outbox, name):
         tailcar.JobType(f"task_app.{name}", Call, destination="default").enqueue(outbox.db, Call(["write('row')"], {}))
 
 
-# An ORM's session is reset in a round trip of its own, after its callbacks. SQLAlchemy's `Session` also has a savepoint.
+# Django's session is reset again after its callbacks. SQLAlchemy's `Session` has a savepoint.
 @pytest.mark.skipif(LIBPQ != "psycopg", reason="psycopg2 sends `begin` and `commit` by itself")
-@pytest.mark.parametrize(("name", "expected"), [("psycopg", 3), ("sqlalchemy", 6), ("django", 4)])
+@pytest.mark.parametrize(("name", "expected"), [("psycopg", 3), ("sqlalchemy", 5), ("django", 4)])
 def test_transaction_begins_with_its_guard_and_commits_with_its_completion(host, outbox, name, expected):
     for _ in range(3):
         WORK.enqueue(outbox.db, Work())

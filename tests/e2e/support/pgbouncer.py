@@ -16,7 +16,7 @@ OLDEST = (1, 21)
 
 LOGIN = """
 [databases]
-* = host=127.0.0.1 port={server}
+* = host=127.0.0.1 port={server} {connect_query}
 [pgbouncer]
 listen_addr = 127.0.0.1
 listen_port = {port}
@@ -57,11 +57,12 @@ def find() -> list[str]:
 
 
 @contextmanager
-def running(program, server, folder, pooling=SETTINGS):
-    """Yields the port of a pgbouncer in front of `server`."""
+def running(program, server, folder, pooling=SETTINGS, connect_query=""):
+    """Yields the port of a pgbouncer in front of `server`. It runs `connect_query` on each new server connection."""
     port, settings, users = process.free_port(folder), folder / "pgbouncer.ini", folder / "users.txt"
     users.write_text(f'"postgres" "{server["password"]}"\n')
-    settings.write_text(LOGIN.format(server=server["port"], port=port, users=users) + pooling)
+    connect_query = connect_query and f"connect_query='{connect_query}'"
+    settings.write_text(LOGIN.format(server=server["port"], port=port, users=users, connect_query=connect_query) + pooling)
     user = ["-u", "nobody"] if os.geteuid() == 0 else []
     child = process.serve("pgbouncer", folder, port, lambda: process.listens(port), [*program, "-q", *user, settings])
     try:

@@ -36,7 +36,7 @@ class Database:
         self._lends, self._checks_client = lends, checks_client
         self._connection: Connection | None = None
         self._previous: Connection | None = None
-        """The connection that was closed after the latest job because the ORM's settings keep no connection between requests.
+        """The connection that was closed after the latest job although it was healthy, as when the ORM keeps none between requests.
 
         The next connection reuses its credentials and what it has learned from the server, such as the default isolation level.
         """
@@ -180,12 +180,11 @@ class Database:
         if (connection := self._connection) and not connection.is_ready():
             # Close a connection that a handler has left unusable. An open transaction would keep its locks until the next job.
             self.close()
-        elif connection and connection.is_obsolete():
-            close_and_wait(connection.link.raw, self.close)
-            self._previous = connection
-        elif connection and was_lent:
+        elif connection:
             try:
-                connection.reset()
+                if connection.is_obsolete() or (was_lent and not connection.reset()):
+                    close_and_wait(connection.link.raw, self.close)
+                    self._previous = connection
             except Exception:
                 self.close()
 

@@ -15,12 +15,12 @@ from typing import Any, Generic, TypeVar
 
 from .._errors import Error
 from .._handler import Handler, Isolation, Job
-from .._libpq import Link, close_and_wait, commits_at_once, connect, libpq
+from .._libpq import IDLE, Link, close_and_wait, commits_at_once, connect, libpq
 from .._running import strays as _strays
 from .._running.loop import Awaiter, Loop
 from .fence import fenced
 from .login import Login
-from .session_reset import Baseline
+from .session_reset import READ, Baseline
 
 Db = TypeVar("Db")
 Parameters = Sequence[object] | Mapping[str, object]
@@ -41,7 +41,10 @@ class Connection(ABC):
 
     identity: _strays.Identity
     """Which database this is. `prepare_lending` or `follow` sets it, if a handler has a transaction."""
+    is_used_outside_jobs = False
+    """Whether the service's callbacks or listeners also use this connection outside the transactions of its jobs."""
     _baseline: Baseline
+    _is_behind_pooler = False
 
     def __init__(self, link: Link) -> None:
         self.link = link
@@ -49,6 +52,9 @@ class Connection(ABC):
         """The `set local` statements that stand in for the settings of the session behind a pooler."""
         self.default_isolation: Isolation | None = None
         """The isolation level of a transaction that names none. It is `None` until a worker has asked the server for it."""
+        self._closing = ""
+        """The reset that belongs into the message which ends the open transaction, if any does."""
+        self._was_reset = False
 
     @abstractmethod
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
@@ -62,23 +68,41 @@ class Connection(ABC):
         return handler.isolation
 
     @contextmanager
-    def transaction(self, isolation: Isolation | None, opening: str = "select") -> Iterator[None]:
-        """Runs the statements `opening` and then the block in a transaction, which commits unless `finish` has done so."""
+    def transaction(self, isolation: Isolation | None, job_opening: str = "") -> Iterator[None]:
+        """Runs the block in a transaction, which commits unless `finish` has done so. A job's begins with `job_opening`."""
         try:
-            self._begin(isolation, opening)
-            yield
+            with self._begun(isolation, job_opening):
+                yield
         except BaseException:
             with suppress(libpq().Error):
                 self.link.end("rollback")
             raise
         self.link.end("commit")
 
-    def _begin(self, isolation: Isolation | None, opening: str) -> None:
-        self.link.begin(f"set transaction isolation level {isolation}; {opening}" if isolation else opening)
+    @contextmanager
+    def _begun(self, isolation: Isolation | None, job_opening: str) -> Iterator[None]:
+        """Begins a transaction, which the caller must end. If the block raises, a reset that is due comes with the rollback."""
+        level = f"set transaction isolation level {isolation}; " if isolation else ""
+        self._closing, self._was_reset = "", False
+        if job_opening and self._is_behind_pooler:
+            # The pooler chooses a server connection for this transaction, and may pass it to another client right afterwards. So
+            # its state is read in the message that begins the transaction, and restored in the one that ends it.
+            self._closing = Baseline(*self.link.begin(level + READ, job_opening)).statement()
+        else:
+            self.link.begin(level + (job_opening or "select"))
+            if job_opening and not self.is_used_outside_jobs:
+                self._closing = self._baseline.statement()
+        try:
+            yield
+        except BaseException:
+            with suppress(libpq().Error):
+                if self._closing and self.link.raw.info.transaction_status != IDLE:
+                    self._was_reset = self.link.finish("", "rollback", self._closing)
+            raise
 
     def finish(self, script: str) -> None:
         """Runs the last statements of the block of `transaction`, and perhaps commits in the same round trip."""
-        self.link.finish(script, "")
+        self._was_reset = self.link.finish(script, "commit", self._closing)
 
     def execute(self, sql: str, parameters: Parameters | None = None) -> Sequence[Any]:
         """Runs one of Tailcar's own statements, and returns its first row, or an empty tuple if it has none."""
@@ -106,15 +130,19 @@ class Connection(ABC):
 
         A service that reconnects for each job would otherwise query them each time.
         """
-        self.default_isolation, self.identity, self._baseline = previous.default_isolation, previous.identity, previous._baseline
+        self.default_isolation, self.identity = previous.default_isolation, previous.identity
+        self._is_behind_pooler = previous._is_behind_pooler
+        # A connection that is closed after its job needs no baseline of its own, and the old one has no effect on it.
+        self._baseline = previous._baseline if self.is_obsolete() else Baseline.read(self.link.cursor())
 
     def prepare_lending(self) -> None:
         self.check_fence()
         self.identity, self._baseline = _strays.Identity.read(self.link.cursor()), Baseline.read(self.link.cursor())
+        self._is_behind_pooler = self._baseline.is_behind_pooler(self.link.raw)
 
-    def reset(self) -> None:
-        """Removes what a handler has left in the session."""
-        self._baseline.restore(self.link.cursor())
+    def reset(self) -> bool:
+        """Removes what a job has left in the session, and returns whether the next job may have this connection."""
+        return (self._was_reset and not self.is_used_outside_jobs) or self._baseline.restore(self.link.cursor())
 
     def check_fence(self) -> None:
         """Raises if the installed packages would let a handler write outside its job's transaction. See `fence`."""
@@ -208,17 +236,6 @@ class Psycopg(Driver[Any]):
 
 
 class _Plain(Connection):
-    _was_reset = False
-
-    def finish(self, script: str) -> None:
-        # Unlike an ORM's callbacks and listeners, nothing can use this session after the commit.
-        self._was_reset = self.link.finish(script, self._baseline.reset)
-
-    def reset(self) -> None:
-        if not self._was_reset:
-            super().reset()
-        self._was_reset = False
-
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         with fenced(self.link) as fence, _strays.refusing(_strays.Lent(self.identity)):
             if inspect.isawaitable(handler(job, self.link.lend(fence))):

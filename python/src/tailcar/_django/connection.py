@@ -23,7 +23,7 @@ from .._running import strays as _strays
 from .._running.loop import Loop
 from .orm_thread import OrmThread
 from .sessions import close, is_obsolete
-from .tenant import ENTER, baselines, forget_search_path, record_baseline
+from .tenant import forget_search_path, repeat_set_up
 
 # Running a handler in its job's transaction relies on these undocumented attributes of Django's connection. `check_fence` refuses a
 # version of Django that lacks any of them.
@@ -34,24 +34,23 @@ SESSION = ("connection", "close_at", "autocommit", "needs_rollback", "errors_occ
 
 
 class DjangoConnection(Connection):
+    is_used_outside_jobs = True
+
     def __init__(self, database: BaseDatabaseWrapper) -> None:
         super().__init__(link(database.connection))
         self.database = database
-        if is_obsolete(database):
-            # `Sessions.adopt` skips a session that will be closed after one job, but `transaction` needs its baseline too.
-            record_baseline(database)
         self._is_withheld = False
         self._fence = Fence(self.link)
         self._is_spent = False
         """Whether `database` is unfit for further jobs: a handler's thread may still use it, or an `atomic` block was left open."""
 
     @contextmanager
-    def transaction(self, isolation: Isolation | None, opening: str = "select") -> Iterator[None]:
+    def transaction(self, isolation: Isolation | None, job_opening: str = "") -> Iterator[None]:
         self._make_current()
         self._close_old_others()
         # The host has just checked this session, and the transaction could not move to another.
         self.database.health_check_done = True
-        committed = False
+        committed = has_callbacks = False
         errors: list[BaseException] = []
 
         def before_callbacks() -> None:
@@ -59,15 +58,18 @@ class DjangoConnection(Connection):
             committed = True
             during_callbacks.enter_context(self._fence.exempting_this_thread())
             forget_search_path(self.database)
+            if self._was_reset and has_callbacks:
+                repeat_set_up(self.database)
 
         try:
             with ExitStack() as during_callbacks, transaction.atomic(self.database.alias):
                 # This callback is registered first, so it runs right after the commit and before the handler's own callbacks.
                 self.database.on_commit(before_callbacks)
-                self._begin(isolation, ENTER.format(baselines[self.link.raw].settings) + opening)
-                yield
+                with self._begun(isolation, job_opening):
+                    yield
                 # Django would drop the remaining callbacks after one has failed, and the job is not run again.
                 hooks: list[Any] = self.database.run_on_commit
+                has_callbacks = len(hooks) > 1
                 hooks[:] = [(ids, call if robust else partial(_call, call, errors), robust) for ids, call, robust in hooks]
         except (Exception, SystemExit) as error:
             if not committed:
@@ -81,8 +83,9 @@ class DjangoConnection(Connection):
         if errors:
             raise CallbackFailed from errors[0]
 
-    def reset(self) -> None:
+    def reset(self) -> bool:
         """Does nothing, since `Sessions` resets all of Django's sessions."""
+        return True
 
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         depth = len(self.database.atomic_blocks)
@@ -97,7 +100,9 @@ class DjangoConnection(Connection):
         finally:
             self._make_current()
             is_unbalanced = len(self.database.atomic_blocks) != depth
-            self._is_spent |= is_unbalanced
+            if is_unbalanced:
+                # Django would take the transaction's end for a savepoint's. Closing the connection rolls back and resets instead.
+                self._is_spent, self._closing = True, ""
         if is_unbalanced:
             raise Error(f"{handler} returned from inside an `atomic` block")
         # Raise if the handler has caught a database error and left the transaction broken. `atomic` would silently roll back.

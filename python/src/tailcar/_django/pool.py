@@ -81,7 +81,10 @@ class JobPool:
         def reset(raw: Any) -> None:
             raw.autocommit = True
             if raw in baselines:
-                baselines[raw].restore(raw.cursor())
+                if not baselines[raw].restore(raw.cursor()):
+                    # The pool replaces an expired connection quietly, whereas it would warn of a closed one.
+                    raw._expire_at = 0.0
+                    return
                 # Django sends `connection_created` for each connection that it takes from the pool.
                 if configure := self._pool._configure:
                     configure(raw)

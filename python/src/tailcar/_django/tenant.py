@@ -11,10 +11,6 @@ from django.db.backends.signals import connection_created
 from .._connections.session_reset import Baseline
 from .signals import has_receivers
 
-# Applies the initial role and search path to a transaction. A transaction pooler may run that on any of its server connections,
-# including one on which an earlier handler has changed those settings for the whole session.
-ENTER = "select pg_catalog.set_config(key, value, true) from pg_catalog.json_each_text({}) where key in ('role', 'search_path'); "
-
 baselines: WeakKeyDictionary[Any, Baseline] = WeakKeyDictionary()
 """The key is the driver's connection, since Django's connection object outlives its sessions."""
 
@@ -29,12 +25,17 @@ def reset_session(database: Any) -> bool:
     It cannot work for a session that was opened before Tailcar's receiver was registered, as while the service was imported.
     """
     with suppress(Exception):
-        baselines[database.connection].restore(database.connection.cursor())
-        forget_search_path(database)
-        if has_receivers(connection_created):
-            connection_created.send(sender=type(database), connection=database)
-        return True
+        if baselines[database.connection].restore(database.connection.cursor()):
+            forget_search_path(database)
+            repeat_set_up(database)
+            return True
     return False
+
+
+def repeat_set_up(database: Any) -> None:
+    """Lets the service's receivers apply their custom settings again, which no reset can keep."""
+    if has_receivers(connection_created):
+        connection_created.send(sender=type(database), connection=database)
 
 
 def forget_search_path(database: Any) -> None:

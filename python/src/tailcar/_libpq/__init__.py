@@ -10,7 +10,7 @@ import importlib
 import select
 import socket
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
 from types import ModuleType
@@ -28,6 +28,8 @@ EXIT_SECONDS = 1.0
 # A connection that was idle for longer than this is tested with a statement before a handler gets it.
 FRESH_SECONDS = 0.1
 
+Ending = Literal["commit", "rollback"]
+
 
 class Link(Protocol):
     """Wraps a connection of psycopg 3 or psycopg2, which serves Tailcar's own statements and one handler after another.
@@ -41,16 +43,19 @@ class Link(Protocol):
     def cursor(self) -> Any:
         """Returns a cursor for Tailcar's own statements, which unlike a handler's may also run outside a job's transaction."""
 
-    def begin(self, script: str) -> None:
-        """Begins a transaction, and runs `script` in it."""
+    def begin(self, script: str, more: str = "") -> Sequence[str]:
+        """Begins a transaction, and runs `script` and then `more` in it, if the driver can in one round trip.
 
-    def finish(self, script: str, afterwards: str) -> bool:
-        """Runs a transaction's last statements. If the driver can, it commits and runs `afterwards` in the same round trip.
+        With `more`, `script` must contain exactly one query. Its one row is returned, and must consist of text.
+        """
+
+    def finish(self, script: str, how: Ending, afterwards: str) -> bool:
+        """Runs a transaction's last statements, ends it, and runs `afterwards` before a pooler can take the server connection back.
 
         Returns whether `afterwards` has succeeded. The caller must call `end` in any case.
         """
 
-    def end(self, how: Literal["commit", "rollback"]) -> None: ...
+    def end(self, how: Ending) -> None: ...
 
     def lend(self, fence: Fence) -> Any:
         """Returns the psycopg connection to pass to a handler. Each statement on it first takes the lock `fence`.

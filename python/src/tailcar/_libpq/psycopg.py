@@ -3,17 +3,20 @@
 Each handler gets a `Connection` object of its own, which wraps the same libpq connection.
 """
 
-from typing import Any, Literal
+from collections.abc import Sequence
+from typing import Any
 
 import psycopg
 from psycopg import generators
 from psycopg.errors import error_from_result
+from psycopg.pq.abc import PGresult
 
 from .._connections.fence import Fence
 from .._errors import unsupported
-from . import ACTIVE, IDLE
+from . import ACTIVE, IDLE, Ending
 
 CANCEL_SECONDS = 0.3
+FATAL_ERROR = psycopg.pq.ExecStatus.FATAL_ERROR
 # The private attributes that this module reads or replaces.
 PRIVATE = ("_adapters", "_autocommit", "_num_transactions", "_get_tx_start_command", "wait")
 
@@ -29,28 +32,30 @@ class Link:
     def cursor(self) -> psycopg.Cursor[Any]:
         return self.raw.cursor()
 
-    def begin(self, script: str) -> None:
+    def begin(self, script: str, more: str = "") -> Sequence[str]:
         # Django has turned autocommit off, and expects the `begin` with which psycopg would apply its isolation level.
-        self._run(f"{'begin' if self.raw.autocommit else self.raw._get_tx_start_command().decode()}; {script}")
+        results = self._run(f"{'begin' if self.raw.autocommit else self.raw._get_tx_start_command().decode()}; {script}; {more}")
+        row = next(result for result in results if result.ntuples)
+        return [(row.get_value(0, column) or b"").decode(self.raw.info.encoding) for column in range(row.nfields)]
 
-    def finish(self, script: str, afterwards: str) -> bool:
-        return self._run(f"{script}; commit; {afterwards}") and bool(afterwards)
+    def finish(self, script: str, how: Ending, afterwards: str) -> bool:
+        return self._run(f"{script}; {how}; {afterwards}")[-1].status != FATAL_ERROR and bool(afterwards)
 
-    def end(self, how: Literal["commit", "rollback"]) -> None:
+    def end(self, how: Ending) -> None:
         if self.raw.pgconn.transaction_status != IDLE:
             self._run(how)
 
-    def _run(self, script: str) -> bool:
-        """Raises if a statement fails, unless that follows a commit: it then returns `False`. A cursor could not tell which."""
+    def _run(self, script: str) -> list[PGresult]:
+        """Raises if a statement fails, unless that follows a commit. A cursor could not tell which."""
         with self.raw.lock:
             self.raw.pgconn.send_query(script.encode(encoding := self.raw.info.encoding))
-            results = self.raw.wait(generators.execute(self.raw.pgconn))
+            results: list[PGresult] = self.raw.wait(generators.execute(self.raw.pgconn))
         for result in results:
-            if result.status == psycopg.pq.ExecStatus.FATAL_ERROR:
-                if any(each.command_status == b"COMMIT" for each in results):
-                    return False
+            if result.command_status == b"COMMIT":
+                break
+            if result.status == FATAL_ERROR:
                 raise error_from_result(result, encoding)
-        return True
+        return results
 
     def lend(self, fence: Fence) -> psycopg.Connection[Any]:
         return LentConnection(self.raw, fence)

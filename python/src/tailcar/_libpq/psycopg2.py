@@ -7,15 +7,15 @@ count shows that an earlier handler's thread or task still holds it.
 
 import sys
 import threading
-from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import cache
-from typing import Any, Literal
+from typing import Any
 
-from psycopg2 import extensions
+from psycopg2 import Error, extensions
 
 from .._connections.fence import Fence
-from . import ACTIVE
+from . import ACTIVE, Ending
 
 # psycopg2 sets `closed` to this value when a connection is lost, as opposed to closed on purpose.
 LOST = 2
@@ -75,16 +75,25 @@ class Link:
     def cursor(self) -> extensions.cursor:
         return extensions.cursor(self.raw)
 
-    def begin(self, script: str) -> None:
+    def begin(self, script: str, more: str = "") -> Sequence[str]:
         self.raw.autocommit = False
-        self.cursor().execute(script)
+        (cursor := self.cursor()).execute(script)
+        row = cursor.fetchone() if more else None
+        if more:
+            cursor.execute(more)
+        return row or ()
 
-    def finish(self, script: str, afterwards: str) -> bool:
-        # psycopg2 would not notice a commit in the script, and would then begin no transaction for the next job.
-        self.cursor().execute(script)
+    def finish(self, script: str, how: Ending, afterwards: str) -> bool:
+        # psycopg2 does not notice that a script ends its transaction, so each leaves another one open for `end`. That also keeps
+        # the server connection, and lets `afterwards` be sent by itself, so that its failure is not taken for that of the commit.
+        self.cursor().execute(f"{script}; {how}; begin" if afterwards else script)
+        if afterwards:
+            with suppress(Error):
+                self.cursor().execute(f"{afterwards}; commit; begin")
+                return True
         return False
 
-    def end(self, how: Literal["commit", "rollback"]) -> None:
+    def end(self, how: Ending) -> None:
         getattr(extensions.connection, how)(self.raw)
         # Return to autocommit only if the handler has left no reference to the connection. Tailcar cannot intercept a cursor that
         # was constructed directly instead of by `cursor()`. In autocommit mode, a thread that still has such a cursor could commit

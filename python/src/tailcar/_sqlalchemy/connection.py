@@ -75,9 +75,9 @@ class SQLAlchemyConnection(Connection):
         return self._has_null_pool
 
     def follow(self, previous: Connection) -> None:
-        super().follow(previous)
         if isinstance(previous, SQLAlchemyConnection):
-            self._database, self._dialects = previous._database, previous._dialects
+            self._database, self._dialects, self._has_null_pool = previous._database, previous._dialects, previous._has_null_pool
+        super().follow(previous)
 
     def prepare_lending(self) -> None:
         super().prepare_lending()
@@ -85,11 +85,13 @@ class SQLAlchemyConnection(Connection):
         self._database = JobsDatabase(self.link, self.identity)
         # Try the listeners now, so that a process on whose connection they fail takes no job.
         self._check_out()
-        self.reset()
-
-    def reset(self) -> None:
         self._call_listeners("checkin")
-        super().reset()
+        if self.is_used_outside_jobs:
+            self._baseline.restore(self.link.cursor())
+
+    def reset(self) -> bool:
+        self._call_listeners("checkin")
+        return super().reset()
 
     def _check_out(self) -> None:
         """Gives the session what the listeners of the engine's pool give one of its own. `reset` undoes that after each job."""
@@ -101,6 +103,7 @@ class SQLAlchemyConnection(Connection):
         # With psycopg2, the previous handler's fence would refuse the listeners' statements.
         self.link.reclaim()
         for listener in pool_listeners(self._sample.writer or self._sample.bind, event):
+            self.is_used_outside_jobs = True
             try:
                 listener(self.link.raw, self._base.connection._connection_record, *more)
             except Exception as error:

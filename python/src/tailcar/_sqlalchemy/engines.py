@@ -37,7 +37,8 @@ def _reset(raw: Any, entry: Any, proxy: Any) -> None:
         if BASELINE not in entry.info:
             entry.info[BASELINE] = Baseline.read(raw.cursor())
         elif last:
-            entry.info[BASELINE].restore(raw.cursor())
+            if not entry.info[BASELINE].restore(raw.cursor()):
+                raise LookupError("a pooler has chosen another server connection")
             raw.commit()
             for listener in own_listeners(proxy._pool, "connect"):
                 listener(raw, entry)
