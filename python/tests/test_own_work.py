@@ -323,11 +323,12 @@ def test_task_that_is_not_atomic_runs_again_after_a_shutdown(outbox, start, tmp_
 
 def test_task_stays_within_its_transaction_and_each_callback_runs(run_tasks, outbox):
     in_thread = "thread = threading.Thread(target=write, args=['stray']); thread.start(); thread.join()"
+    on_orders = "connections['orders'].cursor().execute(\"insert into effect (job_id) values ('stray')\")"
 
     ends = run_tasks(
         ("atomic", in_thread),
-        ("atomic", "connections['orders'].cursor().execute(\"insert into effect (job_id) values ('stray')\")"),
-        ("plain", "with transaction.atomic(using='orders'): plain.enqueue('write(0)')"),
+        ("atomic", on_orders),
+        ("plain", f"with transaction.atomic(using='orders'): {on_orders}; plain.enqueue('write(0)')"),
         ("plain", "with transaction.atomic(using='orders'): transaction.on_commit(lambda: plain.enqueue('write(1)'), 'orders')"),
         ("plain", "with transaction.atomic(), transaction.atomic(using='orders'): plain.enqueue('write(2)')"),
         ("atomic", "transaction.on_commit(lambda: 1 / 0); transaction.on_commit(lambda: plain.enqueue('write(3)'))"),

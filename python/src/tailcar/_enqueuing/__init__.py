@@ -1,5 +1,6 @@
 """Writes jobs and events in the caller's transaction.
 
 `job_type` and `events` are what a service calls. `payload` encodes a payload, `request` builds the statement, `call` runs it on the
-caller's connection, and `wake` wakes an on-demand relay. `trace` supplies the trace header.
+caller's connection, and `wake` wakes an on-demand relay. `trace` supplies the trace header. `other_databases` checks that a call in
+Django belongs to no transaction that it cannot join.
 """

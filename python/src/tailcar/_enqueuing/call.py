@@ -9,7 +9,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from .._errors import Error, explaining_old_schema, explaining_refused_parts
+from .._errors import explaining_old_schema, explaining_refused_parts
 from .wake import wake, wake_async
 
 T = TypeVar("T")
@@ -53,7 +53,9 @@ class Call(Generic[T]):
 
             return execute(db, self)
         if self.writes and _is_djangos(db):
-            _require_callers_transaction(db)
+            from .other_databases import require_callers_transaction
+
+            require_callers_transaction(db)
         with _cursor(db) as cursor:
             cursor.execute(self.in_percent_style(), self.parameters)
             return cursor.fetchone()
@@ -84,26 +86,6 @@ class Call(Generic[T]):
                 "Django's async code has no transaction here: use the synchronous call inside `atomic`, via sync_to_async"
             )
         return self._row(db)
-
-
-def _require_callers_transaction(db: Any) -> None:
-    """Raises if the caller's transaction is on another of Django's databases, so that the call would commit by itself."""
-    from django.db import connections
-
-    from .._running.attempt import is_outside
-
-    def is_in_transaction(database: Any) -> bool:
-        # The transactions of a `TestCase` do not exist in production.
-        if blocks := database.atomic_blocks:
-            return not all(getattr(block, "_from_testcase", False) for block in blocks)
-        return database.connection is not None and not database.autocommit
-
-    if not is_in_transaction(db) and not is_outside.get():
-        for other in filter(is_in_transaction, connections.all(initialized_only=True)):
-            raise Error(
-                f"this call cannot join the transaction on the database {other.alias!r}, since the outbox is in {db.alias!r}: make "
-                f"it in transaction.on_commit(…, using={other.alias!r}), or in `with tailcar.outside_transaction():`"
-            )
 
 
 def _cursor(db: Any) -> Any:
