@@ -43,8 +43,9 @@ def load_for_command(app: str) -> Loaded:
     url, asks_django = set_up_django()
 
     from ._django.login import login_fetcher
-    from ._django.project import outbox_alias, require_same_database
+    from ._django.project import outbox_alias
     from .django import Django, _import_project
+    from .django._project import require_same_database
 
     # Import the Django project's views before the pipeline is built. A task is registered when its module is imported, so a task
     # that is declared beside a view would otherwise have no handler.

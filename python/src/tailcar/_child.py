@@ -40,7 +40,7 @@ def main(app: str, at_end: ExitStack) -> None:
         login = _log_in(loaded)
         if fork_server or start["threads"] > 1:
             _import_the_rest(pipeline)
-        _green.warn_of_async(pipeline._handlers.values(), side_by_side=start["threads"] > 1)
+        _green.warn_of_async(pipeline._async_types(), side_by_side=start["threads"] > 1)
         if fork_server:
             fork_server.prepare()
             at_end.callback(fork_server.skip_destructors)

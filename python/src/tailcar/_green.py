@@ -15,8 +15,6 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Generic, TypeVar
 
-from ._handler import Handler
-
 log = logging.getLogger("tailcar")
 
 T = TypeVar("T")
@@ -28,7 +26,7 @@ def _is_patched(function: object) -> bool:
     return not inspect.isbuiltin(function)
 
 
-def warn_of_async(handlers: Iterable[Handler], *, side_by_side: bool) -> None:
+def warn_of_async(async_types: Iterable[str], *, side_by_side: bool) -> None:
     """Names what cannot work, at the start of a process.
 
     With green threads, a running event loop appears to run in every thread, where Django's ORM and `asyncio.run` then raise. If
@@ -41,7 +39,7 @@ def warn_of_async(handlers: Iterable[Handler], *, side_by_side: bool) -> None:
         problem = "cannot run concurrently with other jobs, which may fail or hang: run without --threads and batch_concurrency"
     else:
         return
-    if names := ", ".join(handler.job_type.name for handler in handlers if handler.is_async()):
+    if names := ", ".join(async_types):
         log.error("gevent or eventlet has patched the service, so its async handlers (%s) %s, or remove the patch", names, problem)
 
 

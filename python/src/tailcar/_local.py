@@ -96,7 +96,7 @@ def _consume(app: str, responses: TextIO) -> None:
     pipeline._driver._follow(login := Login(variables, ask_django))
     consumer = Consumer(pipeline, login.parameters)
     consumer.follows_steps_for = FOLLOW_SECONDS
-    _green.warn_of_async(pipeline._handlers.values(), side_by_side=bool(pipeline._batch_concurrency))
+    _green.warn_of_async(pipeline._async_types(), side_by_side=bool(pipeline._batch_concurrency))
     started: set[str] = set()
     while True:
         is_idle.set()

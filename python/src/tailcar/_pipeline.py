@@ -262,6 +262,9 @@ class Pipeline(Generic[Db]):
             raise ValueError(f"job type {name} has two handlers")
         self._handlers[name] = handler
 
+    def _async_types(self) -> list[str]:
+        return [name for name, handler in self._handlers.items() if handler.is_async()]
+
     def _describe(self) -> dict[str, object]:
         """Returns the pipeline's job types, schedules and limits for the `tailcar` command, which reads them as JSON."""
         for destination in self._batch_concurrency:

@@ -48,7 +48,7 @@ class _Function:
             self._consumer = Consumer(pipeline, login.parameters)
             self._consumer.expects_other_releases = self._consumer.sleeps_through_pauses = True
             _wake.load_early()
-            _green.warn_of_async(pipeline._handlers.values(), side_by_side=self._destination in pipeline._batch_concurrency)
+            _green.warn_of_async(pipeline._async_types(), side_by_side=self._destination in pipeline._batch_concurrency)
         except (Exception, SystemExit) as error:
             self._report(error)
             raise

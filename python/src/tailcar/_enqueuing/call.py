@@ -51,7 +51,7 @@ class Call(Generic[T]):
         if _is_of(db, "sqlalchemy", "Connection", "Session", "scoped_session"):
             from .._sqlalchemy.writing import execute
 
-            return execute(db, self)
+            return execute(db, self.sql, self.parameters, writes=self.writes)
         if self.writes and _is_djangos(db):
             from .other_databases import require_callers_transaction
 

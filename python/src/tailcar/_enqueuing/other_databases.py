@@ -8,8 +8,8 @@ from typing import Any
 from django.db import connections
 
 from .._errors import Error
+from .._guards.owner import is_outside
 from .._libpq import IDLE, IN_TRANSACTION
-from .._running.attempt import is_outside
 
 # A transaction gets an id at its first write. So does each open savepoint around that write, and each id is locked while it is
 # open. Counting them therefore tells whether the write lies within more levels than those of a `TestCase`.

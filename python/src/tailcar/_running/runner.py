@@ -15,6 +15,7 @@ from .._connections.driver import Connection
 from .._errors import PayloadError, Unrunnable
 from .._handler import Handler, Isolation, Job
 from .._pipeline import Pipeline
+from .._watching import watch_libraries
 from . import attempt as _attempt
 from .claim import Claim
 from .hook import AttemptResult, around
@@ -69,7 +70,7 @@ class Runner:
         self.lifespan = Lifespan(pipeline._lifespan, self.loop)
         _log.enable()
         # Add the listeners now, or the threads of the first jobs would race to do so.
-        _attempt.watch_libraries()
+        watch_libraries()
         if lends:
             pipeline._driver._check_packages()
         pipeline._driver._start(self.database.set_up)
@@ -94,7 +95,7 @@ class Runner:
         with (
             _log.about(claim),
             self.database.around_job(has_transaction=handler.has_transaction, in_thread=in_thread),
-            _attempt.running(is_alone=not self.loop.is_lent, in_test=self._in_test) as attempt,
+            _attempt.running(watch_libraries(), is_alone=not self.loop.is_lent, in_test=self._in_test) as attempt,
             self._pipeline._driver._around_job(),
             signalled_by(stop),
             around(hook, claim, attempt, result) if (hook := self._pipeline._hook) else nullcontext(),

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 from typing import Any, NamedTuple
 
 from .._errors import Permanent
-from . import attempt as _attempt
+from .._guards import owner as _owner
 
 # Comments, strings and quoted names may contain any word.
 NOT_CODE = re.compile(r"""--[^\n]*|/\*.*?\*/|'[^']*'|"[^"]*\"""", re.DOTALL)
@@ -57,16 +57,16 @@ def outside_transaction() -> Iterator[None]:
     Otherwise Tailcar refuses a `transaction` handler's writes through another connection to its job's database, and an enqueue in
     Django that cannot join the open transaction. The handler's own `db` stays in the job's transaction.
     """
-    token = _attempt.is_outside.set(True)
+    token = _owner.is_outside.set(True)
     try:
         yield
     finally:
-        _attempt.is_outside.reset(token)
+        _owner.is_outside.reset(token)
 
 
 @contextmanager
 def refusing(lent: Lent) -> Iterator[None]:
-    attempt = _attempt.current() or _attempt.Attempt()
+    attempt = _owner.current() or _owner.Owner()
     attempt.lent = lent
     try:
         yield
@@ -78,9 +78,9 @@ def is_write(statement: str) -> bool:
     return bool(WRITE.search(NOT_CODE.sub(" ", statement)))
 
 
-def check(attempt: _attempt.Attempt, statement: str, identity: Callable[[], Identity], way: str) -> None:
+def check(attempt: _owner.Owner, statement: str, identity: Callable[[], Identity], way: str) -> None:
     """Raises if `statement`, which is about to run on a connection other than the job's, is a stray write."""
-    if not (lent := attempt.lent) or _attempt.is_outside.get():
+    if not (lent := attempt.lent) or _owner.is_outside.get():
         return
     if (is_write(statement) or OUTBOX_WRITE.search(statement)) and not identity().differs_from(lent.database):
         raise attempt.refuse(Permanent("OUTSIDE_TRANSACTION", REFUSED.format(way)))

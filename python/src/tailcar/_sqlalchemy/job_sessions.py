@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from traceback import walk_stack
-from typing import Any
+from typing import Any, cast
 from weakref import WeakKeyDictionary
 
 from sqlalchemy import Connection, Engine, event
@@ -43,7 +43,7 @@ class _Use:
 
 
 class JobSessions:
-    def __init__(self, attempt: _attempt.Attempt, *, in_test: bool) -> None:
+    def __init__(self, attempt: _attempt.Attempt, in_test: bool) -> None:
         self._attempt, self._in_test = attempt, in_test
         self._thread = threading.current_thread()
         self._uses: WeakKeyDictionary[Session, _Use] = WeakKeyDictionary()
@@ -161,7 +161,7 @@ def _is_lent(session: Session) -> bool:
 
 
 def _current() -> JobSessions | None:
-    return attempt.sessions if (attempt := _attempt.current()) else None
+    return cast(JobSessions | None, attempt.sessions) if (attempt := _attempt.current()) else None
 
 
 def _use(session: Session, *_: object) -> None:

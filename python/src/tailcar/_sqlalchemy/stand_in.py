@@ -24,6 +24,9 @@ _await = getattr(util, "await_", None) or util.await_only
 
 
 class StandIn(Connection):
+    is_jobs = True
+    """Tells `_guards.unsaved` that a session's changes count, although the session was given this connection."""
+
     def __init__(self, dialect: "StandInDialect", transaction: Transaction, settings: Settings, *, is_async: bool) -> None:
         self.shared, self.settings = transaction, settings
         # Hide the parameters in errors: an error's text is stored and shown, and the parameters would be the users' data.

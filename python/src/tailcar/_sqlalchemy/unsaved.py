@@ -19,8 +19,7 @@ from sqlalchemy import Connection, event
 from sqlalchemy.orm import Session, SessionTransaction, scoped_session
 
 from .._errors import Permanent, Uncommitted, lost_rows
-from .._running import attempt as _attempt
-from .stand_in import StandIn
+from .._guards import owner as _owner
 
 log = logging.getLogger("tailcar")
 
@@ -45,7 +44,7 @@ _with_savepoints: WeakSet[Session] = WeakSet()
 def record(session: Session, connection: Connection, what: str) -> None:
     # A session that was given a connection leaves the commit to the connection's owner.
     commits_anyway = isinstance(session.bind, Connection) or getattr(connection.connection, "autocommit", False)
-    if (isinstance(connection, StandIn) or not commits_anyway) and (transaction := _innermost(session)):
+    if (getattr(connection, "is_jobs", False) or not commits_anyway) and (transaction := _innermost(session)):
         _changes.setdefault(transaction, {})[what] = connection
         if transaction.nested and session not in _with_savepoints:
             _with_savepoints.add(session)
@@ -92,7 +91,7 @@ def _is_failing() -> bool:
 
 def _error_of_closing(session: Session) -> BaseException | None:
     is_failing = vars(session).pop(IS_FAILING, False)
-    if (attempt := _attempt.current()) and attempt.is_in_handler():
+    if (attempt := _owner.current()) and attempt.is_in_handler():
         if has_changes(session) and not (is_failing or _is_failing()):
             return attempt.refuse(lost_rows("the handler closed a session without a commit"))
     elif _has_only_calls(session):

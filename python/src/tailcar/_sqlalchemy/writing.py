@@ -12,8 +12,6 @@ from sqlalchemy import table, text, update
 from sqlalchemy.engine import Connection, Engine, Result, Row
 from sqlalchemy.orm import Session, scoped_session
 
-from .._enqueuing.call import Call
-
 A_WRITE = update(table("job", schema="tailcar_outbox"))
 FLUSHES_BEFORE_TEXT = not sqlalchemy.__version__.startswith(("1.", "2.0."))
 # A service on SQLAlchemy 1.4 can enqueue, but lacks the events that `unsaved` needs.
@@ -21,27 +19,28 @@ IS_WATCHABLE = not sqlalchemy.__version__.startswith("1.")
 WITHOUT_CHANGE = (None, 0, "unknown", "finished", "too_late", "unchanged")
 
 
-def execute(db: Connection | Session | scoped_session[Any], call: Call[Any]) -> Row[Any]:
+def execute(db: Connection | Session | scoped_session[Any], sql: str, parameters: dict[str, object], *, writes: bool) -> Row[Any]:
     db = db() if isinstance(db, scoped_session) else db
     if isinstance(db, Connection):
-        result: Result[Any] = db.execute(text(call.sql), call.parameters)
+        result: Result[Any] = db.execute(text(sql), parameters)
     else:
         if FLUSHES_BEFORE_TEXT:
             db._autoflush()
         with _as_if_flushing(db):
-            result = db.execute(text(call.sql), call.parameters, bind_arguments={"clause": A_WRITE})
+            result = db.execute(text(sql), parameters, bind_arguments={"clause": A_WRITE})
     row = result.one()
     # A listener may have replaced the result with one that has no connection.
-    if isinstance(db, Session) and IS_WATCHABLE and _has_changed(call, row) and (connection := getattr(result, "connection", None)):
+    connection = getattr(result, "connection", None)
+    if isinstance(db, Session) and IS_WATCHABLE and connection and writes and _has_changed(row):
         from . import unsaved
 
         unsaved.record(db, connection, unsaved.CALL)
     return row
 
 
-def _has_changed(call: Call[Any], row: Any) -> bool:
+def _has_changed(row: Any) -> bool:
     """Whether the call needs a commit. An enqueue returns a list of ids and one of outcomes, others an outcome or a count."""
-    return call.writes and ("CREATED" in row[1] if isinstance(row[0], list) else row[0] not in WITHOUT_CHANGE)
+    return "CREATED" in row[1] if isinstance(row[0], list) else row[0] not in WITHOUT_CHANGE
 
 
 def writer(session: Session) -> Engine | Connection:

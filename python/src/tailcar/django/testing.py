@@ -18,7 +18,6 @@ from django.db import DEFAULT_DB_ALIAS, DatabaseError, connections, transaction
 from typing_extensions import Unpack
 
 from .._consumer.consumer import FAIL, finishing_alone
-from .._django.project import pipeline_of_tasks
 from .._django.strays import identity_of
 from .._django.tenant import restoring_tenant
 from .._enqueuing.job_type import JobType
@@ -36,7 +35,9 @@ from .._running.failure import Failure
 from .._running.hook import AttemptResult, around
 from .._running.lifespan import new_context
 from .._running.stop import StopSignal, signalled_by
+from .._watching import watch_libraries
 from . import Django
+from ._project import pipeline_of_tasks
 
 if TYPE_CHECKING:
     from .._django.framework import Task
@@ -155,7 +156,7 @@ def _run(pipeline: Pipeline[Any], claim: Claim, using: str) -> Delivered:
         _kept_open(),
         about(claim),
         restoring_tenant(connections[using]),
-        _attempt.running(is_alone=True, in_test=True) as attempt,
+        _attempt.running(watch_libraries(), is_alone=True, in_test=True) as attempt,
         signalled_by(StopSignal()),
         around(pipeline._hook, claim, attempt, result),
     ):
