@@ -42,12 +42,12 @@ from ._errors import (
     SchemaTooOld,
     Uncommitted,
 )
-from ._handler import Death, Job
+from ._guards.strays import outside_transaction
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
+from ._running.handler import Death, Job
 from ._running.output import Continue
 from ._running.stop import StopSignal, stop_signal
-from ._running.strays import outside_transaction
 
 __all__ = [
     "Busy",

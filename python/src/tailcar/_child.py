@@ -9,11 +9,12 @@ from contextlib import ExitStack, closing, suppress
 from datetime import timedelta
 from typing import Any
 
-from . import _app, _green, _lifeline, _log, _memory, _output
+from . import _app, _green, _lifeline, _memory, _output
 from ._connections import watchdog as _watchdog
 from ._connections.login import DEFAULTS, Fetch, Login, of_url
 from ._pipeline import PROTOCOL, Pipeline
 from ._preload.fork_server import ForkServer
+from ._running import log as _log
 from ._running.failure import explain, is_obstacle
 from ._running.lifespan import LifespanFailed
 from ._worker import solo, threads

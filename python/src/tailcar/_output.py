@@ -10,8 +10,8 @@ from traceback import format_exception
 from typing import Any
 
 from ._libraries import QuietLibraries
-from ._log import current_job, fields_of
 from ._one_line import one_line
+from ._running.log import current_job, fields_of
 
 # Maps Python's names for log levels to those of the `tailcar` command, whose Rust code writes to the same log.
 LEVELS = {"WARNING": "WARN", "CRITICAL": "ERROR"}

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol
 from ._connections.driver import Driver, Psycopg
 from ._enqueuing.job_type import JobType, group_name
 from ._errors import Error
-from ._handler import Handler, Isolation, Job, Timeout
 from ._limits import rules
 from ._received import ReceivedMessage
 from ._running import lifespan as _lifespan
+from ._running.handler import Handler, Isolation, Job, Timeout
 from ._running.hook import Hook
 from ._running.lifespan import MakeLifespan
 from ._running.output import Continue

@@ -28,16 +28,16 @@ from ._consumer.consumer import Consumer
 from ._enqueuing.job_type import JobType
 from ._enqueuing.request import JobRequest, enqueuing
 from ._errors import Error, explaining_refused_parts
-from ._handler import Handler
 from ._kit import Delivered, Kit, Options, request
 from ._outcome import DECLARE, PUBLISHED, Outcome, PublishedEvent, declarations, fire
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
+from ._runner import Clock
 from ._running.claim import Claim
 from ._running.deadline import Deadline
+from ._running.handler import Handler
 from ._running.lifespan import LifespanFailed
 from ._running.loop import Awaiter, Loop
-from ._running.runner import Clock
 from ._test_loops import BorrowedLoop, SessionLoop
 
 __all__ = ["AsyncJobs", "Jobs", "JobsFactory", "Outcome", "PublishedEvent", "install"]

@@ -55,7 +55,7 @@ PIPELINE = """
 import os, django
 os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
 django.setup()
-from tailcar._django.default_pipeline import pipeline
+from tailcar.django._default_pipeline import pipeline
 """
 
 

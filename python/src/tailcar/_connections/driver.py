@@ -14,11 +14,11 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from typing import Any, Generic, TypeVar
 
 from .._errors import Error
-from .._handler import Handler, Isolation, Job
+from .._guards import strays as _strays
 from .._libpq import IDLE, Link, close_and_wait, commits_at_once, connect, libpq
-from .._running import strays as _strays
+from .._libpq.fence import fenced
+from .._running.handler import Handler, Isolation, Job
 from .._running.loop import Awaiter, Loop
-from .fence import fenced
 from .login import Login
 from .session_reset import READ, Baseline
 

@@ -12,16 +12,16 @@ from datetime import timedelta
 from functools import cached_property
 from typing import Any, Literal
 
-from .. import _log
 from .._connections.driver import CallbackFailed
 from .._errors import CLAIM_LOST, Blocked, Later, causes, sqlstate
-from .._handler import Handler
+from .._runner import Runner, in_new_context
 from .._running import attempt as _attempt
+from .._running import log as _log
 from .._running.claim import CLAIM, CLAIM_UNLESS_PAUSED, Claim
 from .._running.deadline import Deadline, Stopped
 from .._running.failure import OUTBOX_LOST, Failure, explain, has_lost_outbox, is_obstacle
+from .._running.handler import Handler
 from .._running.output import Output
-from .._running.runner import Runner, in_new_context
 from .._running.stop import StopSignal
 from .._running.thread_clock import ThreadClock
 from .sandbox import Sandbox

@@ -23,7 +23,7 @@ from .project import outbox_alias
 # Failures exit with 2, as those of the `tailcar` executable do. It reserves 1 for having found dead jobs or a similar problem.
 FAILED = 2
 RETRY_SECONDS = 1.0
-DEFAULT_PIPELINE = "tailcar._django.default_pipeline"
+DEFAULT_PIPELINE = "tailcar.django._default_pipeline"
 WITHOUT_DATABASE = {"init", "smoke", "database-url", "completions", "help"}
 FLAGS_WITHOUT_DATABASE = {"--stack", "--print", "--help", "-h", "--version", "-V"}
 FLAGS_WITHOUT_VALUE = {"--json", "--table", "--database", "--preload", "--read-only"}

@@ -13,13 +13,13 @@ import django
 from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
-from .. import _log
 from .._connections.driver import CallbackFailed, Connection
-from .._connections.fence import Fence, fenced
 from .._errors import Error, unsupported
-from .._handler import Handler, Isolation, Job
+from .._guards import strays as _strays
 from .._libpq import link
-from .._running import strays as _strays
+from .._libpq.fence import Fence, fenced
+from .._running import log as _log
+from .._running.handler import Handler, Isolation, Job
 from .._running.loop import Loop
 from .orm_thread import OrmThread
 from .sessions import close, is_obsolete

@@ -15,8 +15,8 @@ from django.conf import settings
 from django.utils.log import AdminEmailHandler
 
 from .._connections.driver import Psycopg
-from .._log import current_job
 from .._running.claim import Claim
+from .._running.log import current_job
 
 HOUR_SECONDS = 3600
 # Decides which process may send this hour's mail for a job type. Each tries to enqueue a placeholder job whose idempotency key is

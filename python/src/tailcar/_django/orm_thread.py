@@ -16,8 +16,8 @@ from asgiref.sync import SyncToAsync, ThreadSensitiveContext, sync_to_async
 from django.db import InterfaceError, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
-from .._connections.fence import GRACE_SECONDS, REVOKED
 from .._errors import unsupported
+from .._libpq.fence import GRACE_SECONDS, REVOKED
 from .._running.loop import Awaiter, Loop
 
 T = TypeVar("T")

@@ -1,4 +1,4 @@
-"""Shows `_running.strays` and `unsaved` each statement that Django is about to send."""
+"""Shows `_guards.strays` and `unsaved` each statement that Django is about to send."""
 
 from collections.abc import Callable
 from functools import cache, partial
@@ -10,8 +10,8 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 
+from .._guards import strays as _strays
 from .._running import attempt as _attempt
-from .._running import strays as _strays
 from .unsaved import commits_by_hand, require_committed
 
 _identities: WeakKeyDictionary[Any, _strays.Identity] = WeakKeyDictionary()

@@ -20,11 +20,11 @@ from django.utils import timezone
 
 from .._enqueuing.job_type import JobType
 from .._errors import Busy, GroupBusy, Later, PayloadError
-from .._handler import Handler, Job, Timeout
 from .._one_line import one_line
 from .._running import attempt as _attempt
 from .._running.failure import NOT_RETRIED, OF_TASK, explain, has_lost_outbox
 from .._running.forks import ending_forks
+from .._running.handler import Handler, Job, Timeout
 from .._running.output import Continue, Output
 from . import results as _results
 from .framework import Framework, Task, TaskResult, frameworks_of

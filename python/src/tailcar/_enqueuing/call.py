@@ -49,7 +49,7 @@ class Call(Generic[T]):
 
     def _row(self, db: Any) -> Any:
         if _is_of(db, "sqlalchemy", "Connection", "Session", "scoped_session"):
-            from .._sqlalchemy.writing import execute
+            from .sqlalchemy_calls import execute
 
             return execute(db, self.sql, self.parameters, writes=self.writes)
         if self.writes and _is_djangos(db):

@@ -148,7 +148,7 @@ class _Waker:
             # lasting failure, such as a deleted queue, would cost a call to SQS for each job.
             self._began_at = 0.0
             self._logged_at[is_late] = self._logged_at[True] = time.time()
-        log.disabled = False  # `dictConfig` may have disabled this logger: see `_log.enable`.
+        log.disabled = False  # `dictConfig` may have disabled this logger: see `_running.log.enable`.
         log.warning("a wake-up to %s failed or is delayed, so jobs may wait for the next scheduled run: %s", VARIABLE, error)
 
 

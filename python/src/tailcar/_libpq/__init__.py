@@ -1,7 +1,7 @@
 """Chooses the PostgreSQL driver, psycopg 3 or else psycopg2, and hides the differences between the two.
 
 The rest of the library uses a connection through the protocol `Link`. The modules `psycopg` and `psycopg2` each implement it, with
-their own way of refusing a handler's statements once its job's transaction has ended (see `_connections.fence`).
+their own way of refusing a handler's statements once its job's transaction has ended (see `_libpq.fence`).
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol, cast
 from .._errors import Error
 
 if TYPE_CHECKING:
-    from .._connections.fence import Fence
+    from .fence import Fence
 
 # These are the values of libpq's `PQtransactionStatus`.
 IDLE, ACTIVE, IN_TRANSACTION = 0, 1, 2

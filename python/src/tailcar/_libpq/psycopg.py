@@ -11,9 +11,9 @@ from psycopg import generators
 from psycopg.errors import error_from_result
 from psycopg.pq.abc import PGresult
 
-from .._connections.fence import Fence
 from .._errors import unsupported
 from . import ACTIVE, IDLE, Ending
+from .fence import Fence
 
 CANCEL_SECONDS = 0.3
 FATAL_ERROR = psycopg.pq.ExecStatus.FATAL_ERROR
@@ -129,7 +129,7 @@ class LentConnection(psycopg.Connection[Any]):
             # Inside `with db.transaction()`, let psycopg refuse the commit with its own error. The job's transaction then goes on.
             super().commit()
         # A handler's rows may commit only together with its job, so roll back and raise. The server refuses an early commit of the
-        # job's transaction too (see `_running.transaction`). But it would accept one if the handler had rolled back and begun a new
-        # transaction.
+        # job's transaction too (see `_connections.transaction`). But it would accept one if the handler had rolled back and begun a
+        # new transaction.
         self.rollback()
         raise psycopg.ProgrammingError("a handler must not commit: use `with db.transaction()` for a savepoint")

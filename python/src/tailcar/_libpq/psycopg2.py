@@ -14,8 +14,8 @@ from typing import Any
 
 from psycopg2 import Error, extensions
 
-from .._connections.fence import Fence
 from . import ACTIVE, Ending
+from .fence import Fence
 
 # psycopg2 sets `closed` to this value when a connection is lost, as opposed to closed on purpose.
 LOST = 2

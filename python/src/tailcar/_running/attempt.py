@@ -17,7 +17,7 @@ from .forks import ending_forks
 from .output import Continue, Output
 
 if TYPE_CHECKING:
-    from .._handler import Handler, Job
+    from .handler import Handler, Job
 
 
 class Sessions(Protocol):

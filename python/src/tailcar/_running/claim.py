@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from .._enqueuing.job_type import JobType
 from .._enqueuing.status import Parts
 from .._errors import PayloadError
-from .._handler import Death, Job
+from .handler import Death, Job
 
 P = TypeVar("P")
 

@@ -5,10 +5,10 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from .. import _log
-from .._handler import Job
+from . import log as _log
 from .attempt import Attempt
 from .claim import Claim
+from .handler import Job
 
 Hook = Callable[[Job[dict[str, Any]]], AbstractContextManager[object]]
 

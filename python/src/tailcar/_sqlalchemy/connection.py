@@ -10,11 +10,12 @@ from sqlalchemy import Engine, NullPool, create_engine
 from sqlalchemy.orm import Session
 
 from .._connections.driver import Connection
-from .._connections.fence import fenced
 from .._errors import Error
-from .._handler import Handler, Isolation, Job
+from .._guards import strays as _strays
+from .._guards.unsaved import IS_FAILING
 from .._libpq import Link, libpq
-from .._running import strays as _strays
+from .._libpq.fence import fenced
+from .._running.handler import Handler, Isolation, Job
 from .._running.loop import Loop
 from .identity import JobsDatabase
 from .router import Router
@@ -23,7 +24,6 @@ from .sessions import Sessions, asynchronous
 from .settings import Settings, pool_listeners, strictest
 from .stand_in import StandIn, StandInDialect
 from .transaction import Transaction
-from .unsaved import IS_FAILING
 from .version import check_version
 
 

@@ -6,8 +6,8 @@ from sqlalchemy import Connection, Engine, QueuePool, event
 from sqlalchemy.exc import DisconnectionError
 
 from .._connections.session_reset import Baseline
+from .._guards import strays as _strays
 from .._running import attempt as _attempt
-from .._running import strays as _strays
 from .settings import own_listeners
 from .stand_in import StandIn
 

@@ -14,8 +14,8 @@ from sqlalchemy import Dialect, Engine
 from sqlalchemy.util import greenlet_spawn
 
 from .._call_in_thread import call_in_thread
+from .._guards.strays import Identity
 from .._libpq import Link
-from .._running.strays import Identity
 
 log = logging.getLogger("tailcar")
 

@@ -19,10 +19,11 @@ from sqlalchemy.orm import Session
 from sqlalchemy.util import ScopedRegistry, greenlet_spawn
 
 from .._errors import lost_rows
+from .._guards import strays as _strays
+from .._guards import unsaved
 from .._running import attempt as _attempt
-from .._running import strays as _strays
 from .._running.loop import outliving_jobs
-from . import engines, scope, unsaved  # noqa: F401
+from . import engines, scope  # noqa: F401
 from .sample import plain
 
 User = asyncio.Task[Any] | Future[Any] | threading.Thread

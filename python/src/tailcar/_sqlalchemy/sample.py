@@ -13,9 +13,9 @@ from typing import Any
 from sqlalchemy import Engine, event
 from sqlalchemy.orm import Session
 
-from .._handler import Handler, Isolation
+from .._enqueuing.sqlalchemy_calls import writer
+from .._running.handler import Handler, Isolation
 from .settings import isolation_of
-from .writing import writer
 
 _is_sampling = ContextVar("is_sampling", default=False)
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from sqlalchemy import Connection
 
-from .._handler import Isolation
+from .._running.handler import Isolation
 from .sample import Sample
 from .scope import lending
 

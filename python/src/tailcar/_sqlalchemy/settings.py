@@ -10,8 +10,8 @@ from typing import Any
 from sqlalchemy import Engine, NullPool, create_engine
 from sqlalchemy.engine.events import ConnectionEvents
 
-from .._handler import ISOLATIONS, Isolation
 from .._libpq import libpq
+from .._running.handler import ISOLATIONS, Isolation
 
 # Arguments of `create_engine`, and the attributes in which a dialect keeps them.
 DIALECT_ARGUMENTS = {

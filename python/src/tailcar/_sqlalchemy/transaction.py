@@ -7,10 +7,10 @@ import itertools
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from .._connections.fence import Fence
 from .._errors import Blocked
-from .._handler import Isolation
 from .._libpq import IN_TRANSACTION, Link
+from .._libpq.fence import Fence
+from .._running.handler import Isolation
 from .settings import strictest
 
 # Sets each named setting until the end of the transaction. A null value resets the setting to its default.

@@ -13,21 +13,21 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any
 
-from .. import _log
 from .._connections.driver import CallbackFailed, Connection
 from .._connections.login import Fetch
 from .._connections.login_guard import RETRY_SECONDS, LoginRefused
 from .._errors import CLAIM_LOST, Later, causes, sqlstate
-from .._handler import Handler, Isolation
 from .._libpq import is_fresh
 from .._pipeline import Pipeline
+from .._runner import Clock, Runner, in_new_context
 from .._running import attempt as _attempt
+from .._running import log as _log
 from .._running.claim import Claim
 from .._running.deadline import Stopped
 from .._running.failure import TASK_FAILED, Failure, explain, is_obstacle
+from .._running.handler import Handler, Isolation
 from .._running.hook import AttemptResult
 from .._running.loop import Awaiter
-from .._running.runner import Clock, Runner, in_new_context
 from .._running.stop import StopSignal
 from .parent import Message, Send
 from .shutdown import Shutdown

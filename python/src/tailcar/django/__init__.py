@@ -30,9 +30,9 @@ from .._django.pool import JobPool
 from .._django.sessions import Sessions, before_each_session, close_with_pool, is_obsolete
 from .._django.tenant import restoring_tenant
 from .._errors import Error
-from .._handler import Handler, Job
 from .._libpq import close_and_wait, required_options
 from .._running.failure import explain
+from .._running.handler import Handler, Job
 from .._running.loop import Awaiter
 
 __all__ = ["Django"]

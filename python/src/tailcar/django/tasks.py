@@ -23,7 +23,6 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules, import_string
 
-from .. import _log
 from .._django import results as _results
 from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, framework_of, frameworks_of
 from .._django.task import ID_LENGTH, Arguments, checker_of, handler_of
@@ -35,10 +34,11 @@ from .._enqueuing.request import DeadParts, JobRequest
 from .._enqueuing.schedule import Schedule, Scheduling, Unscheduling
 from .._enqueuing.status import Status, reading
 from .._errors import Error, PayloadError
-from .._handler import Death, Job, Timeout
 from .._pipeline import Pipeline
 from .._running import attempt as _attempt
+from .._running import log as _log
 from .._running.claim import read_death
+from .._running.handler import Death, Job, Timeout
 from . import Django
 
 __all__ = [

@@ -23,17 +23,17 @@ from .._django.tenant import restoring_tenant
 from .._enqueuing.job_type import JobType
 from .._enqueuing.request import enqueuing
 from .._errors import Error
-from .._handler import Handler, Job
+from .._guards import strays as _strays
 from .._kit import Delivered, Kit, Options, request
-from .._log import about
 from .._outcome import DECLARE, PUBLISHED, Outcome, PublishedEvent, declarations, fire
 from .._pipeline import Pipeline
 from .._running import attempt as _attempt
-from .._running import strays as _strays
 from .._running.claim import CLAIM, Claim
 from .._running.failure import Failure
+from .._running.handler import Handler, Job
 from .._running.hook import AttemptResult, around
 from .._running.lifespan import new_context
+from .._running.log import about
 from .._running.stop import StopSignal, signalled_by
 from .._watching import watch_libraries
 from . import Django

@@ -9,12 +9,12 @@ from contextlib import contextmanager
 from datetime import timedelta
 from uuid import UUID
 
-from .._connections.driver import Connection
 from .._errors import Permanent, sqlstate
-from .._handler import Isolation
 from .._libpq import IDLE, libpq
-from . import attempt as _attempt
-from .claim import Claim
+from .._running import attempt as _attempt
+from .._running.claim import Claim
+from .._running.handler import Isolation
+from .driver import Connection
 
 # This script runs at the start of a job's transaction. The idle timeout is long enough for a handler to wait for another service,
 # but frees the transaction's locks if the process is frozen. The cursor `tailcar_guard` keeps the handler from committing: a commit

@@ -11,11 +11,11 @@ from typing import Any, Generic, Literal, get_args
 
 from typing_extensions import TypeVar
 
-from ._enqueuing.job_type import JobType, whole_seconds
-from ._enqueuing.status import Parts
-from ._running import attempt as _attempt
-from ._running.forks import ending_forks
-from ._running.output import Output, output_of
+from .._enqueuing.job_type import JobType, whole_seconds
+from .._enqueuing.status import Parts
+from . import attempt as _attempt
+from .forks import ending_forks
+from .output import Output, output_of
 
 P = TypeVar("P")
 C = TypeVar("C", default=Any)

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 
-from ._frames import from_handler
-from ._handler import Handler
-from ._masking import mask_record
-from ._one_line import one_line
-from ._running.claim import Claim
-from ._running.failure import Failure, explain
+from .._frames import from_handler
+from .._masking import mask_record
+from .._one_line import one_line
+from .claim import Claim
+from .failure import Failure, explain
+from .handler import Handler
 
 log = logging.getLogger("tailcar")
 # Every module of the library logs here, so one filter covers them all, whichever handlers the service has.

@@ -1,5 +1,5 @@
 """The pipeline that `manage.py tailcar` runs unless it is given another."""
 
-from ..django._project import pipeline_of_tasks
+from ._project import pipeline_of_tasks
 
 pipeline = pipeline_of_tasks()

@@ -9,20 +9,20 @@ from datetime import timedelta
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
 
-from .. import _log
-from .._connections.database import Database
-from .._connections.driver import Connection
-from .._errors import PayloadError, Unrunnable
-from .._handler import Handler, Isolation, Job
-from .._pipeline import Pipeline
-from .._watching import watch_libraries
-from . import attempt as _attempt
-from .claim import Claim
-from .hook import AttemptResult, around
-from .lifespan import Lifespan, new_context
-from .loop import Awaiter, Loop
-from .stop import StopSignal, signalled_by
-from .transaction import completing
+from ._connections.database import Database
+from ._connections.driver import Connection
+from ._connections.transaction import completing
+from ._errors import PayloadError, Unrunnable
+from ._pipeline import Pipeline
+from ._running import attempt as _attempt
+from ._running import log as _log
+from ._running.claim import Claim
+from ._running.handler import Handler, Isolation, Job
+from ._running.hook import AttemptResult, around
+from ._running.lifespan import Lifespan, new_context
+from ._running.loop import Awaiter, Loop
+from ._running.stop import StopSignal, signalled_by
+from ._watching import watch_libraries
 
 R = TypeVar("R", bound="Runner")
 More = ParamSpec("More")

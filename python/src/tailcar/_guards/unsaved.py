@@ -19,7 +19,7 @@ from sqlalchemy import Connection, event
 from sqlalchemy.orm import Session, SessionTransaction, scoped_session
 
 from .._errors import Permanent, Uncommitted, lost_rows
-from .._guards import owner as _owner
+from . import owner as _owner
 
 log = logging.getLogger("tailcar")
 
@@ -100,7 +100,7 @@ def _error_of_closing(session: Session) -> BaseException | None:
             return error
         # A failed job is retried, and then makes the call again.
         if not attempt:
-            log.disabled = False  # `dictConfig` may have disabled this logger: see `_log.enable`.
+            log.disabled = False  # `dictConfig` may have disabled this logger: see `_running.log.enable`.
             log.error("%s", error, stack_info=True)
     return None
 

@@ -32,7 +32,7 @@ def execute(db: Connection | Session | scoped_session[Any], sql: str, parameters
     # A listener may have replaced the result with one that has no connection.
     connection = getattr(result, "connection", None)
     if isinstance(db, Session) and IS_WATCHABLE and connection and writes and _has_changed(row):
-        from . import unsaved
+        from .._guards import unsaved
 
         unsaved.record(db, connection, unsaved.CALL)
     return row

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 from typing import Any, NamedTuple
 
 from .._errors import Permanent
-from .._guards import owner as _owner
+from . import owner as _owner
 
 # Comments, strings and quoted names may contain any word.
 NOT_CODE = re.compile(r"""--[^\n]*|/\*.*?\*/|'[^']*'|"[^"]*\"""", re.DOTALL)

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 
 from .._errors import Error
-from .._libpq import IDLE, Link, libpq
+from . import IDLE, Link, libpq
 
 # How long a failed attempt waits for a statement that one of its threads is still running.
 GRACE_SECONDS = 0.1
