@@ -8,15 +8,16 @@ def greet(job: tailcar.Job[Welcome]) -> None: ...
 
 welcome.enqueue(connection, Welcome(user_id=17), key="user:17")
 
-The private modules fall into five groups:
+The private modules are layers, of which each imports only those before it:
 
-- Enqueuing is in `_enqueuing`.
-- Declaring. `_pipeline` collects the handlers (`_handler`), the hook, the lifespan and the limits (`_limits`).
-- Running a job is in `_running`, which every host uses.
-- Hosts, which are the programs that run handlers. `function` is the entry point in Lambda and `_local` in `tailcar run`; both use
+- `_libpq` hides the differences between psycopg 3 and psycopg2, and `_guards` has the safeguards against lost or repeated rows.
+- `_enqueuing` writes jobs and events.
+- `_running` has the parts of an attempt, and `_connections` its database connection and transaction.
+- `_pipeline` collects the handlers, the hook, the lifespan and the limits (`_limits`).
+- `_sqlalchemy` and `_django` implement the drivers `sqlalchemy` and `django`. `_watching` installs the safeguards in those ORMs.
+- `_runner` runs a claimed job, in every host.
+- Hosts are the programs that run handlers. `function` is the entry point in Lambda and `_local` in `tailcar run`; both use
   `_consumer`. `_child` is the entry point in `tailcar worker`, and uses `_worker` and `_preload`.
-- Connections are in `_connections`. `sqlalchemy` and `django` are drivers for it, and `_libpq` hides the differences between
-  psycopg 3 and psycopg2.
 """
 
 from ._connections.login import connection_parameters

@@ -8,6 +8,6 @@
 - `manage.py`. `command` implements the management command `manage.py tailcar`, and `reloader` its option `--reload`. The
   management command starts a separate executable, which is also called `tailcar`. `login` finds the credentials with which
   Django connects to the database, so that the executable can use them too. `handover` passes Django's setup on to the Python
-  processes that the executable starts. `project` and `default_pipeline` build a pipeline from the project's tasks, and `migrate`
-  makes `manage.py migrate` install the outbox.
+  processes that the executable starts. `project` finds the outbox's database, and `migrate` makes `manage.py migrate` install the
+  outbox.
 """

@@ -11,7 +11,6 @@ job's database it gets a *stand-in*: a `Connection` that has the engine's settin
 
 The other modules deal with the service's own sessions and engines, whichever driver the pipeline has.
 
-- `writing` enqueues through a session, and `unsaved` notices when a session is closed with changes.
 - `job_sessions` checks and ends the sessions that an attempt has used, and `scope` gives each attempt its own scoped sessions.
 - `engines` refuses stray writes, and resets a pool's connections between jobs.
 """
