@@ -6,6 +6,7 @@ With POOLER_PORT, consumers connect through that pooler.
 import os
 import time
 from contextlib import suppress
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import psutil
@@ -19,6 +20,7 @@ from tailcar._outcome import MESSAGE
 from tailcar._running.deadline import Deadline
 
 SUCCEEDED = "select count(*) from tailcar_outbox.jobs where status = 'SUCCEEDED'"
+ELAPSE = (Path(__file__).parents[2] / "shared/testkit/src/elapse.sql").read_text()
 POOLER_PORT = os.environ.get("POOLER_PORT")
 DRIVERS = {name: load(name) for name in ("psycopg", "sqlalchemy", "django")}
 
@@ -61,12 +63,14 @@ class Outbox:
     def rows(self):
         return self.value("select array(select job_id from effect order by id)")
 
-    def pass_time(self):
-        """Ends every wait, pause and lease, except that of a job whose row is locked."""
-        self.db.execute("""update tailcar_outbox.outbox set next_attempt_at = now(), lease_until = lease_until - interval '1 hour'
+    def elapse(self, interval):
+        """Moves each stored time back by `interval`, such as `2 h`, so that leases end, retries become due and jobs grow old."""
+        self.db.execute(f"select set_config('testkit.elapsed', '{interval}', true); {ELAPSE}")
+
+    def end_leases(self):
+        """For a frozen process, whose locks `elapse` would wait for. A job whose row is locked keeps its lease."""
+        self.db.execute("""update tailcar_outbox.outbox set lease_until = lease_until - interval '1 hour'
                             where job_id in (select job_id from tailcar_outbox.outbox for no key update skip locked)""")
-        self.db.execute("""update tailcar_outbox.lane set paused_until = paused_until - interval '1 day'
-                            where destination in (select destination from tailcar_outbox.lane for no key update skip locked)""")
 
     def disconnect_others(self):
         others = "from pg_stat_activity where datname = current_database() and pid <> pg_backend_pid()"
@@ -89,7 +93,7 @@ class Outbox:
         return self.job(job_id)
 
     def retry(self, pipeline, job):
-        self.pass_time()
+        self.elapse("2 h")
         self.send(job.job_id)
         self.deliver(pipeline, job.job_id)
         return self.job(job.job_id)

@@ -139,7 +139,7 @@ def test_jobs_that_were_cut_off_together_keep_their_attempts_and_then_run_alone(
     assert outbox.consumer(pipeline).sandbox("work").concurrency.limit == 1
 
     is_hanging, claimed = False, []
-    outbox.pass_time()
+    outbox.elapse("1 h")
     outbox.deliver(running(work), *jobs[:4], seconds=600)
     assert claimed == [1] * 4
 

@@ -89,14 +89,14 @@ def test_job_ends_and_has_its_effect_once_wherever_its_consumer_stops(outbox, dr
                 passing.close()
             elif is_reached:
                 os.kill(victim, signal.SIGSTOP)
-                outbox.pass_time()
+                outbox.end_leases()
                 has_message = keeps_message(start(pipeline, outbox.url, message))
                 os.kill(victim, signal.SIGCONT)
                 list(passing)
             has_message |= keeps_message(victim)
 
             while outbox.send(job_id) or has_message:
-                outbox.pass_time()
+                outbox.elapse("2 h")
                 has_message = keeps_message(start(pipeline, outbox.url, message))
 
             job = outbox.job(job_id)

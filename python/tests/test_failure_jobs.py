@@ -66,7 +66,7 @@ def test_worker_runs_the_failure_job_of_a_crash_and_of_an_expiry_with_the_larges
     source = "os._exit(1) #".ljust(2**20 - 100, "x")
     crashed = site.add(source, ONCE)
     expired = site.add("", tailcar.JobType(WRITES.name, Code, destination="work", max_age=timedelta(seconds=1)))
-    outbox.db.execute("update tailcar_outbox.outbox set enqueued_at = now() - interval '1 min' where job_id = %s", [expired])
+    outbox.elapse("1 min")
     large_call = site.add(f"assert len(job.payload.source) == {len(source)} #".ljust(len(source), "x"), CALLS)
 
     site.start(*flags, module=WITH_FAILURE_JOB)

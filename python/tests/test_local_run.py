@@ -58,7 +58,7 @@ def test_kill_ends_the_handler_too_and_the_next_run_takes_its_job_over(outbox, s
     run.kill()
     until(lambda: has_ended(handler))
     assert (outbox.job(job_id).status, outbox.job(job_id).effects) == ("CLAIMED", 0)
-    outbox.pass_time()
+    outbox.elapse("1 h")
     start()
 
     until(lambda: outbox.job(job_id).status == "SUCCEEDED")

@@ -86,7 +86,7 @@ def send(processes, number):
 
 def take_over(outbox, host, **variables):
     """Lets the leases end and SQS deliver its messages again, and runs the jobs in another process."""
-    until(lambda: outbox.pass_time() or not outbox.value("select bool_or(lease_until > now()) from tailcar_outbox.outbox"))
+    until(lambda: outbox.end_leases() or not outbox.value("select bool_or(lease_until > now()) from tailcar_outbox.outbox"))
     outbox.db.execute(REDELIVER)
     host.run(SOURCE, LEASE, **variables)
 

@@ -12,7 +12,7 @@ from subject import Work
 LEASE = timedelta(minutes=1)
 OPEN = "select set_config('tailcar.claim', %s::text, true)"
 FINISH = "select tailcar_outbox.tailcar_finish(%s, %s)"
-AN_HOUR_OF_WAITS = "update tailcar_outbox.outbox set unrunnable_count = 85, next_attempt_at = now() where status = 'RETRY'"
+AN_HOUR_OF_WAITS = "update tailcar_outbox.outbox set unrunnable_count = 85 where status = 'RETRY'"
 
 
 def claim(outbox, message, lease=LEASE, job_types=None, destination="work"):
@@ -40,7 +40,7 @@ def test_one_grant_lets_a_user_consume_and_read_no_table(outbox):
 
     assert fail(outbox, claim(outbox, message), "busy") == ("DELETE", "retrying")
     outbox.db.execute("reset role")
-    outbox.pass_time()
+    outbox.elapse("1 h")
     outbox.db.execute(f"set role {role}")
     claimed = claim(outbox, message)
     with outbox.db.transaction():
@@ -96,6 +96,7 @@ def test_claim_that_makes_a_job_dead_says_why_once(outbox):
     claim(outbox, crashed, timedelta(microseconds=1))
     details(outbox, unknown)
     outbox.db.execute(AN_HOUR_OF_WAITS)
+    outbox.elapse("5 min")
 
     for message, reason, cause in [(crashed, "ATTEMPTS_EXHAUSTED", "never ended"), (unknown, "UNKNOWN_JOB_TYPE", "no handler")]:
         told = details(outbox, message)
@@ -135,11 +136,12 @@ def test_job_of_an_unknown_type_waits_an_hour_for_a_deploy(outbox):
     job = outbox.job(job_id)
     assert (job.status, job.attempt_count, job.event) == ("RETRY", 0, "NEW")
 
-    outbox.db.execute("update tailcar_outbox.outbox set enqueued_at = enqueued_at - interval '2 hours', next_attempt_at = now()")
+    outbox.elapse("2 h")
     assert claim(outbox, message, job_types=[]).action == "DELETE"
     assert outbox.job(job_id).status == "RETRY"
 
     outbox.db.execute(AN_HOUR_OF_WAITS)
+    outbox.elapse("5 min")
     assert claim(outbox, message, job_types=[]).action == "DELETE"
     assert outbox.job(job_id).dead_reason == "UNKNOWN_JOB_TYPE"
 
@@ -160,7 +162,7 @@ def test_waits_double_with_the_backoff_of_the_type_until_the_attempts_are_used_u
     for hours in (1, 2, 3):
         assert fail(outbox, claim(outbox, message), "transient") == ("DELETE", "retrying")
         assert hours * 1800 - 60 < outbox.job(job_id).wait <= hours * 3600
-        outbox.pass_time()
+        outbox.elapse(f"{hours} h")
 
     assert fail(outbox, claim(outbox, message), "transient") == ("DELETE", "dead")
 

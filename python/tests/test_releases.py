@@ -73,7 +73,7 @@ def state(outbox, job_id):
 )
 def test_job_outlasts_a_release_that_cannot_run_it(outbox, run, release, group, why):
     job_id = add(outbox, group=group)
-    outbox.db.execute("update tailcar_outbox.outbox set enqueued_at = now() - interval '2 hours'")
+    outbox.elapse("2 h")
 
     run(release, ALL_WAIT)
     assert state(outbox, job_id) == ("RETRY", 0, 0, 0)

@@ -140,8 +140,6 @@ pipeline = tailcar.Pipeline()
 def write(job, db):
     db.cursor().execute("insert into effect (job_id) values (%s)", [f"{job.payload.name} {job.tick.isoformat()}"])
 """
-OUTAGE = """update tailcar_outbox.tailcar_stored_schedule
-               set enqueued_until = now() - interval '10 min', due_at = now() - interval '10 min', next_tick = null"""
 EFFECTS = "select count(*) from effect"
 CAUGHT_UP = """select not exists (select from tailcar_outbox.tailcar_schedule_detail where job_type = 'work' and due_at <= now())
                   and not exists (select from tailcar_outbox.outbox where enqueued_at <= now())"""
@@ -153,7 +151,7 @@ def assert_each_tick_gets_one_job(outbox, start_host, others=0):
     tailcar.JobType("unhandled", Work).schedule(outbox.db, Work(), key="broken", cron="* * * * *")
     for key in keys:
         WORK.schedule(outbox.db, Work(key), key=key, cron="* * * * *", zone="Asia/Kathmandu")
-    outbox.db.execute(OUTAGE)
+    outbox.elapse("10 min")
 
     first, *_ = [start_host() for _ in range(1 + others)]
     until(lambda: outbox.value(EFFECTS))

@@ -66,7 +66,7 @@ def test_webhook_is_applied_once_although_its_worker_freezes(outbox, start, tmp_
     frozen = start(*(command := ["tailcar", "worker", "recipes", "--processes=2", "--lease=3"]), cwd=tmp_path)
     until(lambda: frozen.status() == psutil.STATUS_STOPPED)
 
-    outbox.pass_time()
+    outbox.end_leases()
     start(*command, cwd=tmp_path)
     until(lambda: outbox.value(FINISHED))
     for process in (frozen, *frozen.children()):

@@ -8,6 +8,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
+from e2e.support.clock import elapse
 from tools.bench.days.day import Day, python, rust
 
 in_each_language = pytest.mark.parametrize("consumer", [rust(), python(AT_ONCE="10")], ids=["rust", "python"])
@@ -106,11 +107,7 @@ def test_limit_lets_a_small_group_pass_the_backlog_of_a_large_one(day):
 
 def test_backlog_of_three_hours_is_sent_once_and_again_soon_after_a_purge(day):
     def pass_minutes(minutes, **settings):
-        span = f"interval '{minutes} minutes'"
-        times = ("enqueued_at", "next_attempt_at", "sent_at", "last_requeued_at")
-        day.rows(f"update outbox set {', '.join(f'{name} = {name} - {span}' for name in times)}")
-        times = ("enqueued_at", "sent_at", "finished_at")
-        day.rows(f"update job_success set {', '.join(f'{name} = {name} - {span}' for name in times)}")
+        day.rows(elapse(f"{minutes} min"))
         day.invoke(rust("reconciler", **settings))
         day.invoke(rust("relay"))
 

@@ -9,6 +9,7 @@ from contextlib import closing
 import pytest
 
 from e2e.support.certificates import switch_on_tls
+from e2e.support.clock import elapse
 from e2e.support.programs import until
 from tools.bench.function import Function
 from tools.stack import aws, cargo_build, postgres, sql
@@ -159,7 +160,7 @@ def test_remedies_for_the_differences_after_a_restore_leave_none(servers, tmp_pa
         sweeper.invoke(json.loads(row("operating/restore.md", "WITHOUT_ROW").split("`")[1]))
         for key in found["WITHOUT_OBJECT"] + found["OTHER_SIZE"]:
             s3.delete_object(**bucket, Key=key, VersionId=mistakes[key]["VersionId"])
-        sql.execute(now["postgres"], "update tailcar_outbox.artifact set created_at = created_at - interval '1 day'", DATABASE)
+        sql.execute(now["postgres"], elapse("1 day"), DATABASE)
         sweeper.invoke({})
 
         assert sweeper.invoke({"audit": {}})["differences"] == {}

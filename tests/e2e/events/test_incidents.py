@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from e2e.support import emitted
+from e2e.support.clock import elapse
 from tools.stack import aws
 
 from .services import UNFINISHED, Queue, until
@@ -15,20 +16,7 @@ pytestmark = pytest.mark.slow
 DEAD = "tailcar_outbox.jobs where status = 'DEAD'"
 BODY = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)"
 EARLIER = "now() - interval '20 min'"
-TWO_HOURS_PASS = """
-    set session_replication_role = replica;
-    set search_path = tailcar_outbox;
-    update outbox set enqueued_at = enqueued_at - interval '2 h', next_attempt_at = next_attempt_at - interval '2 h',
-                      send_at = send_at - interval '2 h', sent_at = sent_at - interval '2 h';
-    update job_success set enqueued_at = enqueued_at - interval '2 h';
-    update job_death set enqueued_at = enqueued_at - interval '2 h';
-    update integration_event
-       set created_at = created_at - interval '2 h', next_attempt_at = next_attempt_at - interval '2 h',
-           published_at = published_at - interval '2 h';
-    update lane set relayed_at = relayed_at - interval '2 h';
-    update tailcar_host set held_until = held_until - interval '2 h';
-    update tailcar_limit set held_until = held_until - interval '2 h';
-    update tailcar_job_type set held_until = held_until - interval '2 h'"""
+TWO_HOURS_PASS = elapse("2 h")
 RECORD_UPLOAD = """select tailcar_outbox.tailcar_enqueue_job('uploaded', jsonb_build_object(
     'id', 'a', 'attributes', '{}'::jsonb, 'body', '{"Event": "s3:TestEvent"}'), destination => 'uploaded')"""
 
