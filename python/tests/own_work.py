@@ -6,6 +6,7 @@ DRIVER chooses what the pipeline is given. test_own_work.py runs it in each host
 import asyncio  # noqa: F401
 import contextvars
 import decimal  # noqa: F401
+import logging
 import os
 import threading  # noqa: F401
 import time  # noqa: F401
@@ -61,6 +62,20 @@ def note(seen):
 def credit(name="credit"):
     with Sessions.begin() as session:
         session.add(Row(job_id=name))
+
+
+class ToTable(logging.Handler):
+    def emit(self, record):
+        credit(record.getMessage())
+
+
+(audit := logging.Logger("audit")).addHandler(ToTable())
+never = tailcar.JobType("never", Code)
+
+
+async def enqueue_async():
+    async with await psycopg.AsyncConnection.connect(URL) as other:
+        await never.enqueue_async(other, Code(""))
 
 
 def run(job, db=None):

@@ -219,3 +219,21 @@ def test_boto3_is_imported_early_only_in_lambda(sqs, start, first, variable, is_
     code = f"{first}; import sys, tailcar; sys.exit(10 + ('boto3' in sys.modules))"
 
     assert start(sys.executable, "-c", code, **sqs.variables, **{variable: "127.0.0.1:1"}).wait(90) == 10 + is_imported
+
+
+POOLS = {
+    "gevent": "import gevent.pool; gevent.pool.Pool(2).map(write, 'a')",
+    "eventlet": "import eventlet; list(eventlet.GreenPool(2).imap(write, 'a'))",
+}
+
+
+@each_library
+@pytest.mark.parametrize("host", ["worker", "lambda"], indirect=True)
+def test_atomic_task_cannot_write_through_a_pool_of_greenlets_and_a_plain_one_can(outbox, host, patch):
+    types = [tailcar.JobType(f"task_app.{name}", Call, destination="default") for name in ("atomic", "plain")]
+    ids = [job_type.enqueue(outbox.db, Call([POOLS[patch]], {})).id for job_type in types]
+
+    host.run(f"{PATCHES[patch]}\nfrom task_app import *")
+
+    assert [outbox.job(job_id).dead_reason for job_id in ids] == ["OUTSIDE_TRANSACTION", None]
+    assert outbox.rows() == ["a"]

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import tailcar
 from hosts import HOSTS, Host
-from subject import until
+from subject import WORK, Work, until
 
 pytestmark = pytest.mark.slow
 HERE = Path(__file__).parent
@@ -175,10 +175,19 @@ STRAYS = [
     "with ThreadPoolExecutor() as pool: pool.submit(credit)",
     "with engine.begin() as other: other.execute(sa.text('/* a */ with gone as (delete from effect returning 1) select 1'))",
     "with Sessions.begin() as other: tailcar.JobType('never', Code).enqueue(other, Code(''))",
+    "with engine.begin() as other: never.enqueue(other, Code(''), group='acme')",
+    "with engine.begin() as other: tailcar.enqueue_all(other, 2 * [never.job(Code(''))])",
+    "with engine.begin() as other: other.execute(sa.text(\"select tailcar_outbox.tailcar_enqueue_job('never')\"))",
+    "with psycopg.connect(URL) as other: never.enqueue(other, Code(''), parts=[])",
+    "asyncio.run(enqueue_async())",
+    "background.submit(credit).exception()",
 ]
 ALLOWED = [
     "with tailcar.outside_transaction(): credit('progress')",
-    "background.submit(credit, 'background').result()",
+    "with tailcar.outside_transaction(): background.submit(credit, 'background').result()",
+    "audit.warning('logged')",
+    "with engine.begin() as other: never.state(other, 'read')",
+    "never.cancel(db, 'unknown')",
     "with engine.begin() as other: other.execute(sa.text(\"select '; delete from a' from effect for update of effect\"))",
 ]
 
@@ -188,7 +197,25 @@ def test_write_outside_the_jobs_transaction_is_refused_unless_it_is_allowed_or_t
     ends = run(*[("transaction", source) for source in (*STRAYS, *ALLOWED)], DRIVER=driver)
 
     assert ends == len(STRAYS) * ["OUTSIDE_TRANSACTION"] + len(ALLOWED) * [OK]
-    assert outbox.value(ROWS) == ["background", "progress"]
+    assert outbox.value(ROWS) == ["background", "logged", "progress"]
+
+
+CORE = """
+import os, sqlalchemy, tailcar
+from drivers import WORK
+engine = sqlalchemy.create_engine(sqlalchemy.make_url(os.environ["DATABASE_URL"]).set(drivername="postgresql+psycopg"))
+pipeline = tailcar.Pipeline()
+pipeline.transaction(WORK)(lambda *_: engine.connect().exec_driver_sql("insert into effect (job_id) values ('')"))
+"""
+
+
+@pytest.mark.parametrize("host", ["worker", "lambda"])
+def test_write_is_refused_in_a_service_that_never_imports_the_orm(outbox, start, tmp_path, host):
+    job_id = WORK.enqueue(outbox.db, Work()).id
+
+    Host(host, outbox, start, tmp_path).run(CORE)
+
+    assert outbox.value(END, job_id) == "OUTSIDE_TRANSACTION"
 
 
 def test_handler_does_not_run_if_its_hook_fails_to_enter(run, outbox):

@@ -43,7 +43,7 @@ from ._errors import (
     SchemaTooOld,
     Uncommitted,
 )
-from ._guards.strays import outside_transaction
+from ._guards.owner import outside_transaction
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
 from ._running.handler import Death, Job

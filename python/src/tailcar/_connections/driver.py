@@ -144,6 +144,9 @@ class Connection(ABC):
         """Removes what a job has left in the session, and returns whether the next job may have this connection."""
         return (self._was_reset and not self.is_used_outside_jobs) or self._baseline.restore(self.link.cursor())
 
+    def refusing_strays(self, django: object = None) -> AbstractContextManager[None]:
+        return _strays.refusing(_strays.Lent(self.identity, self.link.raw.fileno(), django))
+
     def check_fence(self) -> None:
         """Raises if the installed packages would let a handler write outside its job's transaction. See `fence`."""
         self.link.check_fence()
@@ -237,7 +240,7 @@ class Psycopg(Driver[Any]):
 
 class _Plain(Connection):
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
-        with fenced(self.link) as fence, _strays.refusing(_strays.Lent(self.identity)):
+        with fenced(self.link) as fence, self.refusing_strays():
             if inspect.isawaitable(handler(job, self.link.lend(fence))):
                 raise _cannot_be_async(handler)
 

@@ -15,7 +15,6 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 
 from .._connections.driver import CallbackFailed, Connection
 from .._errors import Error, unsupported
-from .._guards import strays as _strays
 from .._libpq import link
 from .._libpq.fence import Fence, fenced
 from .._running import log as _log
@@ -90,7 +89,7 @@ class DjangoConnection(Connection):
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         depth = len(self.database.atomic_blocks)
         try:
-            with self._lent(), _strays.refusing(_strays.Lent(self.identity, self.database)):
+            with self._lent(), self.refusing_strays(self.database):
                 if inspect.isawaitable(returned := handler(job, self.database)):
                     thread = OrmThread(self.database)
                     try:

@@ -42,7 +42,7 @@ def _check(execute: Callable[..., Any], sql: str, parameters: Any, many: bool, c
         attempt.has_queried |= attempt.has_started
         database = context["connection"]
         if attempt.lent and database is not attempt.lent.django and database.vendor == "postgresql":
-            _strays.check(attempt, str(sql), lambda: identity_of(database), f"another Django connection ({database.alias!r})")
+            _strays.check(str(sql), lambda: identity_of(database), f"another Django connection ({database.alias!r})")
         if database.vendor == "postgresql" and commits_by_hand(database) and _strays.is_write(str(sql)):
             attempt.checks[database] = partial(require_committed, database)
     return execute(sql, parameters, many, context)

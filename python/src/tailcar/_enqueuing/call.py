@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 from .._errors import explaining_old_schema, explaining_refused_parts
+from .._guards import strays as _strays
 from .wake import wake, wake_async
 
 T = TypeVar("T")
@@ -48,6 +49,14 @@ class Call(Generic[T]):
         return PARAMETER.sub(r"%(\1)s", self.sql)
 
     def _row(self, db: Any) -> Any:
+        # An ORM's listener knows whether a statement runs on the job's connection, and learns here that this one writes.
+        token = _strays.is_calling.set(self.writes)
+        try:
+            return self._execute(db)
+        finally:
+            _strays.is_calling.reset(token)
+
+    def _execute(self, db: Any) -> Any:
         if _is_of(db, "sqlalchemy", "Connection", "Session", "scoped_session"):
             from .sqlalchemy_calls import execute
 
@@ -56,11 +65,18 @@ class Call(Generic[T]):
             from .other_databases import require_callers_transaction
 
             require_callers_transaction(db)
+        elif self.writes and (lent := _strays.watched()) and _cursor(db).connection.fileno() != lent.socket:
+            _strays.refuse_write(lent, _strays.Identity.read(_cursor(db)), "a connection of its own")
         with _cursor(db) as cursor:
             cursor.execute(self.in_percent_style(), self.parameters)
             return cursor.fetchone()
 
     async def _row_async(self, db: Any) -> Any:
+        is_bare = _is_of(db, "psycopg", "AsyncConnection") or _is_of(db, "asyncpg", "Connection", "PoolConnectionProxy")
+        if self.writes and is_bare and (lent := _strays.watched()):
+            name, may_read = await Call(_strays.NAME, {}, tuple, writes=False).run_async(db)
+            [cluster] = await Call(_strays.CLUSTER, {}, tuple, writes=False).run_async(db) if may_read else [None]
+            _strays.refuse_write(lent, _strays.Identity(name, cluster), "a connection of its own")
         if _is_of(db, "psycopg", "AsyncConnection"):
             from psycopg import AsyncCursor, rows
 

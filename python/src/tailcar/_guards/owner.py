@@ -1,13 +1,13 @@
-"""Tells for which attempt the calling code works, also in the threads that a handler starts."""
+"""Tells for which attempt the calling code works, also in the threads, executors and greenlets to which a handler passes work."""
 
 from __future__ import annotations
 
-import sys
+import concurrent.futures
 import threading
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from dataclasses import dataclass, field
 from functools import cache, wraps
 from typing import TYPE_CHECKING, Any
@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from .strays import Lent
 
-# This attribute of a thread or an executor holds the attempt that has created it.
-CREATOR = "_tailcar_attempt"
+# These attributes of a thread hold the attempt for which it works, and the future of the executor's call that it is running.
+OWNER, CALL = "_tailcar_attempt", "_tailcar_call"
 
 
 @dataclass(eq=False)
@@ -53,7 +53,7 @@ is_outside: ContextVar[bool] = ContextVar("tailcar_is_outside", default=False)
 
 def current() -> Owner | None:
     """Returns the attempt in whose context, or in one of whose threads, the caller runs."""
-    attempt: Owner | None = _current.get() or getattr(threading.current_thread(), CREATOR, None)
+    attempt: Owner | None = _current.get() or getattr(threading.current_thread(), OWNER, None)
     return None if attempt is None or attempt.has_ended else attempt
 
 
@@ -67,28 +67,84 @@ def owning(attempt: Owner) -> Iterator[None]:
         _current.reset(token)
 
 
+def call_in_context() -> Future[None] | None:
+    """Returns the executor's call that this thread is running, if that has the attempt's context, as with `asyncio.to_thread`."""
+    return getattr(threading.current_thread(), CALL, None) if _current.get() else None
+
+
+@contextmanager
+def outside_transaction() -> Iterator[None]:
+    """Allows writes that commit by themselves within the block, such as a job's progress. A retry repeats them.
+
+    Otherwise Tailcar refuses a `transaction` handler's writes through another connection to its job's database, and an enqueue in
+    Django that cannot join the open transaction. The handler's own `db` stays in the job's transaction.
+    """
+    token = is_outside.set(True)
+    try:
+        yield
+    finally:
+        is_outside.reset(token)
+
+
 @cache
-def watch_threads() -> None:
-    """Makes each new thread remember the attempt that creates it, since it does not inherit context variables."""
+def follow_threads() -> None:
+    """Passes the attempt on to a new thread and to a submitted call, since neither inherits context variables."""
+    initialise = threading.Thread.__init__
+    submit: Any = ThreadPoolExecutor.submit
 
-    def recording_creator(initialise: Any) -> Any:
-        @wraps(initialise)
-        def __init__(created: object, *arguments: Any, **options: Any) -> None:
-            # An executor starts its threads on demand. Those of the service's own executor do not belong to the job that is first.
-            caller = sys._getframe(1).f_locals.get("self")
-            creator = vars(caller).get(CREATOR) if issubclass(type(caller), ThreadPoolExecutor) else _creator()
-            initialise(created, *arguments, **options)
-            setattr(created, CREATOR, creator)
+    @wraps(initialise)
+    def initialise_thread(thread: threading.Thread, *arguments: Any, **options: Any) -> None:
+        initialise(thread, *arguments, **options)
+        setattr(thread, OWNER, _passed_on())
 
-        return __init__
+    @wraps(submit)
+    def submit_call(executor: ThreadPoolExecutor, function: Any, /, *arguments: Any, **options: Any) -> Any:
+        # A call for another interpreter is pickled, and cannot reach this one's connections.
+        if current() and not isinstance(executor, getattr(concurrent.futures, "InterpreterPoolExecutor", ())):
+            function = _working_for(_passed_on(), function)
+        # A thread that the executor starts for this call goes on to serve others.
+        with outside_transaction():
+            return submit(executor, function, *arguments, **options)
 
-    for kind in (threading.Thread, ThreadPoolExecutor):
-        kind.__init__ = recording_creator(kind.__init__)  # type: ignore[method-assign]
+    threading.Thread.__init__, ThreadPoolExecutor.submit = initialise_thread, submit_call  # type: ignore[method-assign, assignment]
 
 
-def _creator() -> Owner | None:
+@cache
+def follow_gevent(module: Any) -> None:
+    module.Greenlet.add_spawn_callback(_adopt)
+
+
+@cache
+def follow_eventlet(module: Any) -> None:
+    """eventlet has no callback. It makes its greenlets in two places, of which the one behind `spawn_n` also returns a timer."""
+    initialise, spawn_n = module.GreenThread.__init__, module._spawn_n
+    module.GreenThread.__init__ = lambda greenlet, parent: initialise(greenlet, parent) or _adopt(greenlet)
+    module._spawn_n = lambda *arguments: _adopt((made := spawn_n(*arguments))[1]) or made
+
+
+def _adopt(greenlet: Any) -> Any:
+    """Passes the attempt on to a greenlet that has not started. It would begin with an empty context."""
+    if (attempt := _passed_on()) and greenlet.gr_context is None:
+        greenlet.gr_context = Context()
+        greenlet.gr_context.run(_current.set, attempt)
+
+
+def _working_for(attempt: Owner | None, function: Callable[..., object]) -> Callable[..., object]:
+    def call(*arguments: object, **options: object) -> object:
+        thread, ended = vars(threading.current_thread()), Future[None]()
+        thread.update({OWNER: attempt, CALL: ended})
+        try:
+            return function(*arguments, **options)
+        finally:
+            thread.update({OWNER: None, CALL: None})
+            ended.set_result(None)
+
+    return call
+
+
+def _passed_on() -> Owner | None:
     # `threading.current_thread` would itself create a `Thread` object for a thread that `threading` has not started.
     thread = getattr(threading, "_active", {}).get(threading.get_ident())
-    attempt = _current.get() or getattr(thread, CREATOR, None)
+    attempt = _current.get() or getattr(thread, OWNER, None)
     # Jobs that run side by side may come to share a thread, and one must not fail for what another does there.
     return attempt if attempt and attempt.is_alone and not is_outside.get() else None

@@ -1,11 +1,14 @@
-"""Refuses stray writes: those that an ORM sends to the job's database through another connection than the job's transaction.
+"""Refuses stray writes: those that an ORM or Tailcar's calls send to the job's database outside the job's transaction.
 
 They would commit by themselves, so each retry would repeat them.
 """
 
+import logging
 import re
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from contextvars import ContextVar
+from functools import cache
 from typing import Any, NamedTuple
 
 from .._errors import Permanent
@@ -17,11 +20,19 @@ NOT_CODE = re.compile(r"""--[^\n]*|/\*.*?\*/|'[^']*'|"[^"]*\"""", re.DOTALL)
 WRITE = re.compile(
     r"(^|[;()])\s*(insert\s+into|delete\s+from|merge\s+into|update\s+[^;]*?\bset)\b|(^|;)\s*truncate\b", re.IGNORECASE
 )
-OUTBOX_WRITE = re.compile(r"tailcar_outbox\.tailcar_(try_enqueue|enqueue|write|publish|cancel|reschedule)")
+# This is only for SQL that the service has written. The catalogue cannot tell, since some functions that only read are volatile.
+OUTBOX_WRITE = re.compile(
+    r"tailcar_outbox\.tailcar_(try_enqueue|enqueue|add_parts|publish|cancel|reschedule|(set|remove)_schedule)"
+)
 REFUSED = (
     "the handler tried to write through {}, outside its job's transaction, so a retry would repeat the write: "
     "write through the job's own connection, or allow it in `with tailcar.outside_transaction():`"
 )
+NAME = "select current_database(), has_function_privilege('pg_control_system()', 'execute')"
+CLUSTER = "select cast(system_identifier as text) from pg_control_system()"
+
+is_calling = ContextVar("tailcar_is_calling", default=False)
+"""Whether the library is running one of its own calls that write."""
 
 
 class Identity(NamedTuple):
@@ -34,10 +45,10 @@ class Identity(NamedTuple):
     @classmethod
     def read(cls, cursor: Any) -> "Identity":
         with closing(cursor):
-            cursor.execute("select current_database(), has_function_privilege('pg_control_system()', 'execute')")
+            cursor.execute(NAME)
             name, may_read = cursor.fetchone()
             if may_read:
-                cursor.execute("select system_identifier::text from pg_control_system()")
+                cursor.execute(CLUSTER)
             return cls(name, cursor.fetchone()[0] if may_read else None)
 
     def differs_from(self, other: "Identity") -> bool:
@@ -46,22 +57,16 @@ class Identity(NamedTuple):
 
 class Lent(NamedTuple):
     database: Identity
+    socket: int
+    """The file descriptor of the job's connection, which is the same for each object that wraps that."""
     django: object = None
     """Django's connection, if the job's transaction is on it."""
 
 
-@contextmanager
-def outside_transaction() -> Iterator[None]:
-    """Allows writes that commit by themselves within the block, such as a job's progress. A retry repeats them.
-
-    Otherwise Tailcar refuses a `transaction` handler's writes through another connection to its job's database, and an enqueue in
-    Django that cannot join the open transaction. The handler's own `db` stays in the job's transaction.
-    """
-    token = _owner.is_outside.set(True)
-    try:
-        yield
-    finally:
-        _owner.is_outside.reset(token)
+@cache
+def exempt_logging() -> None:
+    """A log record that is stored in a table is meant to outlive a rollback, and a retry may repeat it."""
+    logging.Logger.callHandlers = _owner.outside_transaction()(logging.Logger.callHandlers)  # type: ignore[method-assign]
 
 
 @contextmanager
@@ -78,9 +83,17 @@ def is_write(statement: str) -> bool:
     return bool(WRITE.search(NOT_CODE.sub(" ", statement)))
 
 
-def check(attempt: _owner.Owner, statement: str, identity: Callable[[], Identity], way: str) -> None:
-    """Raises if `statement`, which is about to run on a connection other than the job's, is a stray write."""
-    if not (lent := attempt.lent) or _owner.is_outside.get():
-        return
-    if (is_write(statement) or OUTBOX_WRITE.search(statement)) and not identity().differs_from(lent.database):
+def watched() -> Lent | None:
+    """Returns the job's transaction, if the caller may write to its database only there."""
+    return attempt.lent if (attempt := _owner.current()) and not _owner.is_outside.get() else None
+
+
+def check(statement: str, identity: Callable[[], Identity], way: str) -> None:
+    """Raises if `statement`, which an ORM is about to run on a connection other than the job's, is a stray write."""
+    if (lent := watched()) and (is_calling.get() or is_write(statement) or OUTBOX_WRITE.search(statement)):
+        refuse_write(lent, identity(), way)
+
+
+def refuse_write(lent: Lent, database: Identity, way: str) -> None:
+    if not database.differs_from(lent.database) and (attempt := _owner.current()):
         raise attempt.refuse(Permanent("OUTSIDE_TRANSACTION", REFUSED.format(way)))

@@ -11,7 +11,6 @@ from sqlalchemy.orm import Session
 
 from .._connections.driver import Connection
 from .._errors import Error
-from .._guards import strays as _strays
 from .._guards.unsaved import IS_FAILING
 from .._libpq import Link, libpq
 from .._libpq.fence import fenced
@@ -53,7 +52,7 @@ class SQLAlchemyConnection(Connection):
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         # The order matters. After a failure, `fenced` must exit first: it cancels any statement that a thread of the handler is
         # still running. Closing the session before that would wait for the statement.
-        with ExitStack() as open_session, fenced(self.link) as fence, _strays.refusing(_strays.Lent(self.identity)):
+        with ExitStack() as open_session, fenced(self.link) as fence, self.refusing_strays():
             transaction = Transaction(self.link, fence, self._isolation, dict(self._base.info))
             try:
                 router = Router(self._sample, self._database, partial(self._stand_in, transaction, handler))

@@ -22,8 +22,8 @@ def _refuse_stray(connection: Connection, _: object, statement: str, *__: object
             connection.info[IDENTITY] = _strays.Identity.read(connection.connection.cursor())
         return connection.info[IDENTITY]
 
-    if (attempt := _attempt.current()) and not isinstance(connection, StandIn) and connection.dialect.name == "postgresql":
-        _strays.check(attempt, statement, identity, "an engine's own connection")
+    if not isinstance(connection, StandIn) and connection.dialect.name == "postgresql":
+        _strays.check(statement, identity, "an engine's own connection")
 
 
 @event.listens_for(QueuePool, "checkout")

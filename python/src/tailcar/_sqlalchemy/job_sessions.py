@@ -10,7 +10,6 @@ from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from traceback import walk_stack
 from typing import Any, cast
 from weakref import WeakKeyDictionary
 
@@ -21,6 +20,7 @@ from sqlalchemy.util import ScopedRegistry, greenlet_spawn
 from .._errors import lost_rows
 from .._guards import strays as _strays
 from .._guards import unsaved
+from .._guards.owner import call_in_context
 from .._running import attempt as _attempt
 from .._running.loop import outliving_jobs
 from . import engines, scope  # noqa: F401
@@ -117,12 +117,8 @@ class JobSessions:
     def _user(self) -> User:
         if asyncio._get_running_loop() and (task := asyncio.current_task()):
             return task
-        if (thread := threading.current_thread()) is not self._thread:
-            # An executor's thread outlives the call, as that of `asyncio.to_thread` does.
-            for frame, _ in walk_stack(sys._getframe()):
-                if frame.f_globals.get("__name__") == "concurrent.futures.thread" and "self" in frame.f_locals:
-                    return getattr(frame.f_locals["self"], "future", thread)
-        return thread
+        # An executor's thread outlives a call. Without the attempt's context, the call may use a session that this thread keeps.
+        return call_in_context() or threading.current_thread()
 
     def _is_over(self, use: _Use) -> bool:
         if isinstance(use.user, threading.Thread):

@@ -177,7 +177,8 @@ def _call(handler: Handler, claim: Claim, using: str) -> None:
 
     job, database = claim.job(handler.job_type), connections[using]
     _attempt.begin(handler, job)
-    with _strays.refusing(_strays.Lent(identity_of(database), database)) if handler.has_transaction else nullcontext():
+    lent = _strays.Lent(identity_of(database), database.connection.fileno(), database)
+    with _strays.refusing(lent) if handler.has_transaction else nullcontext():
         if inspect.isawaitable(returned := handler(job, *[database] * handler.has_transaction)):
             async_to_sync(wait)(returned)
 
