@@ -1,4 +1,4 @@
-"""Closing a SQLAlchemy session raises if that drops a transaction whose only changes were Tailcar's."""
+"""Closing a SQLAlchemy session raises if that drops only Tailcar's changes, or a call that came right after a commit."""
 
 import asyncio
 from contextlib import suppress
@@ -61,6 +61,8 @@ def run(db, steps):
 DROPS = [
     *("enqueue", "enqueue_all", "publish", "cancel", "reschedule", "schedule", "unschedule"),
     "insert commit read enqueue",
+    "insert commit enqueue add",
+    "insert commit read enqueue insert enqueue",
     "lock enqueue",
     "enqueue rollback enqueue",
     "savepoint enqueue release",
@@ -75,7 +77,9 @@ CORRECT = [
     "savepoint savepoint enqueue release undo",
     "savepoint enqueue release commit",
     # The request was abandoned as a whole.
-    *("insert enqueue", "enqueue insert", "enqueue add"),
+    *("insert enqueue", "enqueue insert", "enqueue add", "commit insert enqueue", "commit add enqueue", "commit close enqueue add"),
+    "savepoint release enqueue add",
+    "commit enqueue add rollback",
 ]
 
 

@@ -2,7 +2,7 @@
 
 import asyncio
 import threading
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 import flask
 import flask_sqlalchemy
@@ -251,3 +251,34 @@ def test_failed_job_leaves_nothing_in_the_session_of_a_test(outbox, shop, tailca
     tailcar_jobs(handling(session, lambda job: (session.add(Effect(job_id="")), 1 / 0)), outbox.url).run(WORK, Work())
 
     assert session.query(Effect).count() == 0
+
+
+@pytest.mark.parametrize(
+    ("before", "inside", "end", "rows"),
+    [
+        ("add", "rollback", "UNCOMMITTED", []),
+        ("add", "refused row", "UNCOMMITTED", []),
+        ("add commit", "refused row", "SUCCEEDED", ["outer"]),
+        ("add", "savepoint", "SUCCEEDED", ["outer"]),
+        ("", "rollback", "SUCCEEDED", []),
+    ],
+)
+def test_job_does_not_succeed_without_the_rows_that_a_nested_context_has_rolled_back(outbox, shop, before, inside, end, rows):
+    app, session = shop
+    pipeline = tailcar.Pipeline(SQLAlchemy(session))
+
+    @pipeline.transaction(WORK)
+    def handle(*_):
+        for step in before.split():
+            session.add(Effect(job_id="outer")) if step == "add" else session.commit()
+        with app.app_context():
+            undo = session.begin_nested().rollback if inside == "savepoint" else session.rollback
+            session.add(Effect(job_id=None if inside == "refused row" else "inner"))
+            with suppress(sa.exc.IntegrityError):
+                session.flush()
+            undo()
+        session.commit()
+
+    job = outbox.run(pipeline)
+
+    assert (job.dead_reason or job.status, outbox.value(ROWS)) == (end, rows)

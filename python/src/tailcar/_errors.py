@@ -40,7 +40,7 @@ class InvalidSchedule(Error, ValueError):
 
 
 class Uncommitted(Error):
-    """A SQLAlchemy session was closed without a commit or a rollback, and its only changes were Tailcar's, such as a job."""
+    """A SQLAlchemy session was closed without a commit or a rollback, which has dropped a job or another change of Tailcar's."""
 
 
 class SchemaTooOld(Error):

@@ -9,6 +9,7 @@ from zoneinfo import ZoneInfo
 
 from typing_extensions import TypeVar
 
+from .._guards import watch_sessions
 from . import trace as _trace
 from .call import Call
 from .parts import enqueuing_one
@@ -77,6 +78,8 @@ class JobType(Generic[P, R, C]):
         if max_attempts is not None and not 1 <= max_attempts <= NUMBER_MAX:
             raise ValueError(f"max_attempts must be between 1 and {NUMBER_MAX}")
         attempts, self._longest_wait = _outlasting(whole_seconds("retry_for", RETRY_FOR if retry_for is None else retry_for))
+        # A session's commit must be seen even if it comes before this process's first call.
+        watch_sessions()
         self.name = name
         self.destination = destination or name
         self._max_attempts = max_attempts or attempts

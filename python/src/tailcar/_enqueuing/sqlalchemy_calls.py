@@ -5,36 +5,36 @@ The functions are called with SELECT, which a session that routes reads and writ
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Any
 
 import sqlalchemy
 from sqlalchemy import table, text, update
-from sqlalchemy.engine import Connection, Engine, Result, Row
+from sqlalchemy.engine import Connection, Engine, Row
 from sqlalchemy.orm import Session, scoped_session
+
+from .._guards import watch_sessions
 
 A_WRITE = update(table("job", schema="tailcar_outbox"))
 FLUSHES_BEFORE_TEXT = not sqlalchemy.__version__.startswith(("1.", "2.0."))
-# A service on SQLAlchemy 1.4 can enqueue, but lacks the events that `unsaved` needs.
-IS_WATCHABLE = not sqlalchemy.__version__.startswith("1.")
+HAS_NOT_WRITTEN = "select pg_current_xact_id_if_assigned() is null"
 WITHOUT_CHANGE = (None, 0, "unknown", "finished", "too_late", "unchanged")
 
 
 def execute(db: Connection | Session | scoped_session[Any], sql: str, parameters: dict[str, object], *, writes: bool) -> Row[Any]:
     db = db() if isinstance(db, scoped_session) else db
     if isinstance(db, Connection):
-        result: Result[Any] = db.execute(text(sql), parameters)
-    else:
-        if FLUSHES_BEFORE_TEXT:
-            db._autoflush()
-        with _as_if_flushing(db):
-            result = db.execute(text(sql), parameters, bind_arguments={"clause": A_WRITE})
-    row = result.one()
+        return db.execute(text(sql), parameters).one()
+    if FLUSHES_BEFORE_TEXT:
+        db._autoflush()
+    unsaved = watch_sessions() if writes else None
+    with _as_if_flushing(db):
+        run = partial(db.execute, bind_arguments={"clause": A_WRITE})
+        is_late = unsaved and unsaved.may_be_late(db) and run(text(HAS_NOT_WRITTEN)).scalar()
+        row = (result := run(text(sql), parameters)).one()
     # A listener may have replaced the result with one that has no connection.
-    connection = getattr(result, "connection", None)
-    if isinstance(db, Session) and IS_WATCHABLE and connection and writes and _has_changed(row):
-        from .._guards import unsaved
-
-        unsaved.record(db, connection, unsaved.CALL)
+    if unsaved and _has_changed(row) and (connection := getattr(result, "connection", None)):
+        unsaved.record(db, connection, unsaved.LATE_CALL if is_late else unsaved.CALL)
     return row
 
 

@@ -3,3 +3,14 @@
 `owner` tells for which attempt the calling code works. `strays` refuses writes outside the job's transaction, and `unsaved` notices
 when a SQLAlchemy session is closed with changes.
 """
+
+import sys
+from importlib import import_module
+from types import ModuleType
+
+
+def watch_sessions() -> ModuleType | None:
+    """Returns `unsaved`, whose import begins to watch all sessions, if the service uses them. SQLAlchemy 1.4 lacks the events."""
+    if "sqlalchemy.orm" in sys.modules and not sys.modules["sqlalchemy"].__version__.startswith("1."):
+        return import_module(f"{__name__}.unsaved")
+    return None

@@ -1,7 +1,7 @@
 """Notices when a session is closed with changes that nobody has committed or rolled back.
 
-In a handler, any such change fails the attempt. Elsewhere closing raises only if all changes were Tailcar's, as when code that
-comes from a broker commits and then enqueues. A transaction with the service's own rows too was abandoned as a whole.
+In a handler, any such change fails the attempt. Elsewhere closing raises if all changes were Tailcar's, or if the first change
+after a commit was, as when code that comes from a broker commits and then enqueues. Any other transaction was abandoned as a whole.
 
 SQLAlchemy has no event before a session is closed, so importing this module wraps the methods that close one.
 """
@@ -23,7 +23,7 @@ from . import owner as _owner
 
 log = logging.getLogger("tailcar")
 
-ROWS, CALL = "rows", "call"
+ROWS, CALL, LATE_CALL = "rows", "call", "late call"
 DROPPED = (
     "the session was closed without a commit, so its enqueue, publish, cancel, reschedule or schedule had no effect: "
     "commit after that call, or roll back"
@@ -38,7 +38,7 @@ IS_FAILING = "_tailcar_is_failing"
 
 # What each transaction or savepoint has written, and on which connection. A rollback drops the entry together with its key.
 _changes: WeakKeyDictionary[SessionTransaction, dict[str, Connection]] = WeakKeyDictionary()
-_with_savepoints: WeakSet[Session] = WeakSet()
+_committed: WeakSet[Session] = WeakSet()
 
 
 def record(session: Session, connection: Connection, what: str) -> None:
@@ -46,9 +46,11 @@ def record(session: Session, connection: Connection, what: str) -> None:
     commits_anyway = isinstance(session.bind, Connection) or getattr(connection.connection, "autocommit", False)
     if (getattr(connection, "is_jobs", False) or not commits_anyway) and (transaction := _innermost(session)):
         _changes.setdefault(transaction, {})[what] = connection
-        if transaction.nested and session not in _with_savepoints:
-            _with_savepoints.add(session)
-            event.listen(session, "after_commit", _release_savepoint)
+
+
+def may_be_late(session: Session) -> bool:
+    """Whether the session has committed before, and has no change since of which it knows. Only the server knows of them all."""
+    return session in _committed and not _written(session) and not _has_pending(session)
 
 
 def forget(session: Session) -> None:
@@ -65,9 +67,12 @@ def _innermost(session: Session) -> SessionTransaction | None:
     return session.get_nested_transaction() or session.get_transaction()
 
 
-def _release_savepoint(session: Session) -> None:
+@event.listens_for(Session, "after_commit")
+def _note_commit(session: Session) -> None:
     if (savepoint := session.get_nested_transaction()) and savepoint.parent:
         _changes.setdefault(savepoint.parent, {}).update(_changes.pop(savepoint, {}))
+    else:
+        _committed.add(session)
 
 
 def _written(session: Session) -> dict[str, Connection]:
@@ -94,7 +99,7 @@ def _error_of_closing(session: Session) -> BaseException | None:
     if (attempt := _owner.current()) and attempt.is_in_handler():
         if has_changes(session) and not (is_failing or _is_failing()):
             return attempt.refuse(lost_rows("the handler closed a session without a commit"))
-    elif _has_only_calls(session):
+    elif (session.is_active and LATE_CALL in _written(session)) or _has_only_calls(session):
         error = Uncommitted(DROPPED)
         if not (is_failing or _is_failing()):
             return error
@@ -128,6 +133,7 @@ def _checking(close: Any) -> Any:
     def checked_close(session: Session) -> None:
         error = _error_of_closing(session)
         close(session)
+        _committed.discard(session)
         if error:
             raise error
 

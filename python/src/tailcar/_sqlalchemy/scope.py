@@ -10,7 +10,13 @@ from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any
 
+from sqlalchemy import event
 from sqlalchemy.orm import scoped_session
+
+from .._errors import lost_rows
+from .._guards import owner as _owner
+from .._guards.unsaved import has_changes
+from .sample import plain
 
 of_job: ContextVar[Callable[[Any], Any] | None] = ContextVar("tailcar_registries", default=None)
 """Returns the registry that stands in for one of the service's during an attempt."""
@@ -22,10 +28,25 @@ class _Lent:
 
     def __init__(self, own: Any, session: object) -> None:
         self.own, self._session = own, session
-        self._first_scope = self._scope()
+        self._first_scope = self._last_scope = self._scope()
+        self._plain = plain(session)
+        self._authors: dict[object, set[object]] = {}
+        """For each of the session's transactions, the scopes that have left changes in it."""
 
     def __call__(self) -> object:
+        self._enter(self._scope())
         return self._session
+
+    def _enter(self, scope: object) -> None:
+        if scope != self._last_scope and has_changes(self._plain):
+            self._authors.setdefault(self._plain.get_transaction(), set()).add(self._last_scope)
+        self._last_scope = scope
+
+    def check_rollback(self, _: object, transaction: object) -> None:
+        """Elsewhere a nested scope has a session of its own, so its code does not expect to discard the rows of another."""
+        scope = self._scope()
+        if scope != self._first_scope and self._authors.get(transaction, set()) - {scope} and (attempt := _owner.current()):
+            attempt.refuse(lost_rows("a nested context or task has rolled back the handler's session"))
 
     def has(self) -> bool:
         """Whether the current scope has a session, which `scoped_session.remove` then closes.
@@ -33,6 +54,7 @@ class _Lent:
         A scope that the handler has opened itself, such as a nested Flask application context, reports none. Otherwise the end of
         that scope would close the handler's session.
         """
+        self._enter(self._first_scope)
         return self._first_scope == self._scope()
 
     def set(self, session: object) -> None:
@@ -50,7 +72,8 @@ class _Lent:
 
 @contextmanager
 def lending(scoped: Any, session: object) -> Iterator[None]:
-    token = _lent.set(_Lent(vars(scoped)["registry"], session))
+    token = _lent.set(lent := _Lent(vars(scoped)["registry"], session))
+    event.listen(plain(session), "after_soft_rollback", lent.check_rollback)
     try:
         yield
     finally:
