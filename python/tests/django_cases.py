@@ -120,9 +120,17 @@ class Tasks(TestCase):
 
         tick = fire_schedule(plain, "acme")
 
-        self.assertEqual((f"{tick:%a %H:%M %Z}", [str(each.error) for each in run_queued(pipeline)]), ("Mon 09:00 UTC", ["weekly"]))
+        self.assertEqual(f"{timezone.localtime(tick):%a %H:%M}", "Mon 09:00")
+        self.assertEqual([str(each.error) for each in run_queued(pipeline)], ["weekly"])
         self.assertEqual(get_schedule(plain, "acme").payload.args, ["weekly"])
         self.assertEqual((unschedule(plain, "acme"), get_schedule(plain, "acme")), ("removed", None))
+
+    def test_schedule_without_a_zone_gets_that_of_the_settings_or_keeps_its_own(self):
+        schedule(plain, ["a"], key="tokyo", cron="0 9 * * *", zone="Asia/Tokyo")
+        for key in ("tokyo", "new"):
+            schedule(plain, ["a"], key=key, cron="0 8 * * *")
+
+        self.assertEqual([get_schedule(plain, key).zone for key in ("tokyo", "new")], ["Asia/Tokyo", "America/Chicago"])
 
     def test_schedule_that_could_not_be_kept_is_refused_and_breaks_no_transaction(self):
         for error, scheduled, args, cron in [

@@ -99,7 +99,7 @@ def manage(tmp_path, outbox):
 
 
 def test_tasks_are_listed_and_run_inside_a_test_case(manage):
-    assert "Ran 22 tests" in manage("test", "shop")
+    assert "Ran 23 tests" in manage("test", "shop")
 
 
 def test_tasks_have_results_steps_and_parts(manage, tmp_path):

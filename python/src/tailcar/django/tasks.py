@@ -17,6 +17,7 @@ from functools import cache
 from typing import Any, TypeVar
 from zoneinfo import ZoneInfo
 
+from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import DEFAULT_DB_ALIAS, connections
 from django.db.backends.base.base import BaseDatabaseWrapper
@@ -148,8 +149,8 @@ def options(
 ) -> Callable[[F], F]:
     """Decorates a task, above or below `@task`. Other backends ignore it.
 
-    With `atomic`, the task's rows commit with its completion, and so exactly once. `every` is a cron expression, at whose ticks the
-    task is enqueued without arguments. `on_failure` is a task that is enqueued with the same arguments whenever this one dies.
+    With `atomic`, the task's rows commit with its completion, and so exactly once. `every` is a cron expression in TIME_ZONE, at whose
+    ticks the task is enqueued without arguments. `on_failure` is a task that is enqueued with the same arguments if this one dies.
     With `checkpoint`, the task may return `tailcar.Continue` with a value of that type, and `current_job` has it in the next step.
     A task that is not atomic dies of an exception, unless it has `retry_for` or `max_attempts`.
     `timeout` is as in `Pipeline.transaction`, and the other options are those of `JobType`.
@@ -240,14 +241,21 @@ def schedule(
     *,
     key: str,
     cron: str,
-    zone: str | ZoneInfo = "UTC",
+    zone: str | ZoneInfo | None = None,
     group: str | None = None,
 ) -> Scheduling:
-    """Creates or replaces the task's schedule with `key`, in the caller's transaction. See `JobType.schedule`."""
+    """Creates or replaces the task's schedule with `key`, in the caller's transaction. See `JobType.schedule`.
+
+    Without `zone`, an existing schedule keeps the zone that it has, and a new one gets the setting TIME_ZONE.
+    """
     job_type, database = _located(task)
     arguments = _checked(task, args, kwargs)
     if task.run_after or task.queue_name != _declared[task.backend][task.func].queue_name:
         raise ValueError("a schedule cannot keep `run_after` or another queue: pass the task without `using`")
+    if zone is None:
+        # `schedule` refuses an invalid key with the error that a settings page expects.
+        known = job_type.get_schedule(database, key) if isinstance(key, str) and "\0" not in key else None
+        zone = known.zone if known else _default_zone()
     return job_type.schedule(database, arguments, key=key, cron=cron, zone=zone, group=group)
 
 
@@ -284,7 +292,9 @@ def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
         job_type, chosen = found._job_type(task), found._options(task)
         pipeline._add(handler_of(task, job_type, atomic=chosen.atomic, retries=chosen.has_retries(), timeout=chosen.timeout))
         if chosen.every:
-            pipeline._schedule(chosen.every, job_type, Arguments(), None, path)
+            cron = chosen.every if "CRON_TZ=" in chosen.every else f"CRON_TZ={_default_zone()} {chosen.every}"
+            # A task may ignore its tick, and would then repeat the same work. With `max_age` it has said how late is still useful.
+            pipeline._schedule(cron, job_type, Arguments(), None, path, sees_tick=chosen.max_age is not None)
         if chosen.on_failure:
             pipeline._add_failure_job(path, chosen.on_failure, path)
     # A pipeline consumes only the queues that its job types name. But `Task.using` can send a task to any configured queue, so add
@@ -322,6 +332,10 @@ def _located(task: Task[..., Any]) -> tuple[JobType[Arguments, Any, Any], BaseDa
         raise TypeError(f"expected a task, not {task!r}: pass the function itself, decorated with @task")
     backend = _backend(task.backend)
     return backend._job_type(task), connections[backend._database]
+
+
+def _default_zone() -> str:
+    return settings.TIME_ZONE or "UTC"
 
 
 def _is_id(result_id: object) -> bool:
