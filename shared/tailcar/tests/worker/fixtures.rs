@@ -215,3 +215,16 @@ pub async fn create_effect_with_slow_trigger(db: &PgPool, seconds: u32) {
 pub async fn write_effect(tx: &mut sqlx::PgConnection, _: Job<Call>) -> sqlx::Result<()> {
     sqlx::query("insert into effect default values").execute(tx).await.map(drop)
 }
+
+/// Whether a rival has found the lease of each job ended, and has not taken the job over. It needs [`record_ended_leases`].
+pub const ALL_LEASES_FOUND_ENDED: &str = "select bool_and(job_id in (table public.found_ended)) from outbox";
+
+/// A worker that finds such a lease writes a new version of the job's row.
+pub async fn record_ended_leases(db: &PgPool) {
+    let record = "create table public.found_ended (job_id text collate \"C\");
+                  create function public.record_ended() returns trigger language plpgsql security definer
+                      as 'begin insert into public.found_ended values (new.job_id); return null; end';
+                  create trigger record_ended after update on outbox for each row
+                      when (new.lease_until <= now()) execute function public.record_ended()";
+    execute(db, record).await;
+}

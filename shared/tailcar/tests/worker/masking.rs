@@ -72,7 +72,8 @@ async fn consumer_masks_the_urls_of_an_error_before_it_stores_or_logs_it(db: PgP
 #[testkit::test(OwnSchema)]
 async fn error_text_that_postgresql_refuses_does_not_keep_the_claim_open(db: PgPool) {
     add(&db, Call {}, 1).await;
-    let fail = async |_: Job<Call>| Err::<(), _>(Failure::transient(format!("nul \0 and {}", "ü".repeat(100_000))));
+    let fail =
+        async |_: Job<Call>| Err::<(), _>(Failure::transient(format!("nul \0 and {}", "ü".repeat(100_000))));
 
     let is_recorded = until_true(&db, "select last_error like 'nul  and ü%' from jobs");
     Pipeline::new().external(fail).run_until(&db, is_recorded).await.unwrap();

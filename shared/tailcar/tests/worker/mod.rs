@@ -10,6 +10,7 @@ mod long_poll;
 mod masking;
 mod migrating;
 mod offers;
+mod pooler;
 mod prefetch;
 mod receiving;
 mod refusals;

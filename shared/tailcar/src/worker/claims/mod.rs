@@ -95,7 +95,6 @@ impl Claims {
             router.declared_types().filter(|name| is_wanted(name)).collect()
         };
         let terms = Terms {
-            grace: (3 * worker.leases.interval()).as_secs_f64(),
             job_types: types(&|_| true),
             transaction_types: types(&|name| router.is_transaction(name)),
             solo_types: types(&|name| solo.as_ref().is_some_and(|solo| solo.is_for(name))),
@@ -119,14 +118,18 @@ impl Claims {
     /// it offers nothing, since a crash of the worker would cost them an attempt that they cannot spare.
     pub fn grant(&self, is_prefetching: bool) -> Grant {
         let last_attempts = self.worker.exclusion.try_last_attempts().filter(|_| !is_prefetching);
-        let takes_over = !is_prefetching && suspects::until_takeover(&self.worker.leases, false).is_zero();
-        let granted =
-            [takes_over.then_some(Need::Takeover), last_attempts.is_some().then_some(Need::LastAttempt)];
-        Grant {
-            offer: self.offer(granted.into_iter().flatten().collect()),
-            last_attempts,
-            since: Instant::now(),
+        let may_take_over = suspects::until_takeover(&self.worker.leases, false).is_zero();
+        let granted = [
+            (may_take_over && !is_prefetching, Need::Takeover),
+            (last_attempts.is_some(), Need::LastAttempt),
+        ];
+        let mut offer = self
+            .offer(granted.into_iter().filter_map(|(is_granted, need)| is_granted.then_some(need)).collect());
+        if !may_take_over {
+            // The statement then reports even a lease that has only just ended, so that the worker can keep room for its job.
+            offer.grace = 0.0;
         }
+        Grant { offer, last_attempts, since: Instant::now() }
     }
 
     /// Registers a job that was claimed under `grant` with the thread that renews leases. Its lease is renewed from now on, even
@@ -208,7 +211,8 @@ impl Claims {
     }
 
     fn offer(&self, granted: Needs) -> Offer {
-        Offer { granted, skipped: Vec::new(), terms: Arc::clone(&self.terms) }
+        let grace = (3 * self.worker.leases.interval()).as_secs_f64();
+        Offer { granted, skipped: Vec::new(), grace, terms: Arc::clone(&self.terms) }
     }
 
     fn hold_with(&self, job: ClaimedJob, since: Instant, exclusion: ExclusionGuard) -> Taken {

@@ -59,6 +59,7 @@ impl FromIterator<Need> for Needs {
 pub struct Offer {
     pub granted: Needs,
     pub skipped: Vec<Needs>,
+    pub grace: f64,
     #[serde(flatten, serialize_with = "serialize_terms")]
     pub(in crate::worker) terms: Arc<Terms>,
 }
@@ -66,7 +67,6 @@ pub struct Offer {
 /// The part of an offer that never changes.
 #[derive(Default, Serialize)]
 pub(in crate::worker) struct Terms {
-    pub grace: f64,
     pub job_types: Vec<&'static str>,
     pub transaction_types: Vec<&'static str>,
     pub solo_types: Vec<&'static str>,

@@ -45,6 +45,7 @@ async fn handler_that_hangs_until_the_server_ends_its_transaction_loses_an_attem
 
 #[testkit::test(OwnSchema)]
 async fn calls_that_end_in_an_outage_longer_than_the_lease_succeed_although_a_rival_is_back_first(
+    record_ended_leases(&db).await;
     db: PgPool,
 ) {
     let (service, lease) = (Service::silent(), 12 * LEASE);
@@ -66,7 +67,7 @@ async fn calls_that_end_in_an_outage_longer_than_the_lease_succeed_although_a_ri
     until_true(&db, "select bool_and(lease_until < now() - interval '4 s') from tailcar_job_detail").await;
 
     of_rival.come_up();
-    until_true(&db, "select bool_and(send_round > 1) from outbox").await;
+    until_true(&db, ALL_LEASES_FOUND_ENDED).await;
     of_holder.come_up();
 
     until_true(&db, "select bool_and(finished_at is not null) from jobs").await;

@@ -45,6 +45,7 @@ impl Primary {
 async fn stall_of_commits_ends_no_job_although_a_rival_is_back_first() {
     let (primary, service, lease) = (Primary::start().await, Service::silent(), 9 * LEASE);
     let db = &primary.db;
+    record_ended_leases(db).await;
     add(db, Once {}, 3).await;
     let (of_holder, holder) = primary.worker(&service, lease).await;
     service.until_called(3).await;
@@ -55,7 +56,7 @@ async fn stall_of_commits_ends_no_job_although_a_rival_is_back_first() {
 
     of_holder.go_down();
     primary.wait_for_standby("").await;
-    until_true(db, "select bool_and(send_round > 1) from outbox").await;
+    until_true(db, ALL_LEASES_FOUND_ENDED).await;
     sleep(LEASE).await;
     of_holder.come_up();
 
