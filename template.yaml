@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 74b4e5650b7a4b77
+      SchemaHash: b07167bbb59a8d20
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

@@ -9,7 +9,7 @@ import tailcar
 from django.db import connection
 from django.test import TestCase
 from shop.models import Order
-from tailcar.django.tasks import cancel, cancel_parts, current_job, enqueue_after, options, part, status
+from tailcar.django.tasks import cancel, cancel_parts, current_job, enqueue_after, options, part, reschedule, status
 from tailcar.django.testing import queued, redrive, run, run_queued, run_retries
 
 FRAMEWORK = "django.tasks" if django.VERSION >= (6, 0) else "django_tasks"
@@ -179,3 +179,13 @@ class StepsAndParts(TestCase):
         )
 
         self.assertEqual(outcome.result, ["acme", 2024])
+
+    def test_cancelled_key_can_be_kept_or_restored_as_its_conflict_advises(self):
+        first = enqueue_after(count_orders, parts=[], key="import")
+        cancel(first.id)
+        with self.assertRaisesRegex(tailcar.Conflict, "reschedule .* ignore_conflict"):
+            enqueue_after(count_orders, parts=[], key="import")
+
+        self.assertEqual(enqueue_after(count_orders, parts=[], key="import", ignore_conflict=True).id, first.id)
+        self.assertEqual([reschedule(each, datetime(2000, 1, 1)) for each in (first.id, "other")], ["rescheduled", "unknown"])
+        self.assertEqual([outcome.state for outcome in run_queued()], ["succeeded"])

@@ -196,7 +196,7 @@ urlpatterns = []
 
 @pytest.mark.parametrize(
     ("urls", "status", "logged"),
-    [(URLS, "DEAD", "is dead\nTraceback"), ("import missing", "SUCCEEDED", "some signal receivers may be missing")],
+    [(URLS, "DEAD", "is dead\nTraceback"), ("import missing", "PENDING", "No module named 'missing'")],
     ids=["receiver", "broken"],
 )
 def test_consumer_has_the_receivers_that_the_urls_import_and_logs_whatever_the_settings(outbox, tmp_path, urls, status, logged):
@@ -207,9 +207,14 @@ def test_consumer_has_the_receivers_that_the_urls_import_and_logs_whatever_the_s
     context = "types.SimpleNamespace(get_remaining_time_in_millis=lambda: 45000)"
     command = [sys.executable, "-c", f"import types, tailcar.function; tailcar.function.handler({event}, {context})"]
 
-    log = subprocess.check_output(
-        command, cwd=tmp_path, env=os.environ | variables | {"DATABASE_URL": outbox.url}, stderr=subprocess.STDOUT, text=True
-    )
+    log = subprocess.run(
+        command,
+        cwd=tmp_path,
+        env=os.environ | variables | {"DATABASE_URL": outbox.url},
+        capture_output=True,
+        text=True,
+        check=False,
+    ).stderr
 
     assert outbox.job(job_id).status == status
-    assert log.count(logged) == 1
+    assert log.count(logged) == 1 if status == "DEAD" else logged in log

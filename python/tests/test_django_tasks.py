@@ -105,7 +105,18 @@ def test_tasks_are_listed_and_run_inside_a_test_case(manage):
 def test_tasks_have_results_steps_and_parts(manage, tmp_path):
     shutil.copy(HERE / "django_result_cases.py", tmp_path / "shop/test_results.py")
 
-    assert "Ran 13 tests" in manage("test", "shop.test_results")
+    assert "Ran 14 tests" in manage("test", "shop.test_results")
+
+
+def test_result_of_a_task_that_only_the_urls_import_is_found_by_a_command(manage, tmp_path):
+    manage("migrate")
+    framework = "django.tasks" if django.VERSION >= (6, 0) else "django_tasks"
+    with open(tmp_path / "shop/views.py", "a") as file:
+        file.write(f"from {framework} import task\n@task\ndef beside_view(): ...\n")
+    result_id = manage("shell", "-c", "from shop.views import beside_view; print(beside_view.enqueue().id)").split()[-1]
+
+    read = f"from {framework} import default_task_backend as backend; print(backend.get_result('{result_id}').status)"
+    assert "READY" in manage("shell", "-c", read)
 
 
 def test_tasks_of_the_guide_to_long_work_import_each_contact(manage, tmp_path):

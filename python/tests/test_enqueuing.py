@@ -408,3 +408,13 @@ def test_key_refuses_a_different_request_and_says_what_to_call(outbox, transacti
 def test_empty_key_is_refused():
     with pytest.raises(ValueError, match="key is empty"):
         WORK.job(Work(), key="", ignore_conflict=True)
+
+
+def test_connection_that_a_tracer_has_wrapped_enqueues(outbox):
+    class Traced:
+        __class__ = psycopg.Connection
+
+        def __getattr__(self, name):
+            return getattr(outbox.db, name)
+
+    assert WORK.enqueue(Traced(), Work()).is_new

@@ -107,6 +107,7 @@ def test_session_that_all_jobs_share_works_again_after_its_connection_was_lost(r
 
 
 LOSES_ROWS = [
+    ("external", "Scoped.execute(sa.text('truncate effect'))"),
     ("external", "Scoped.add(Row(job_id='lost')); Scoped.flush()"),
     ("external", "Sessions().add(Row(job_id='lost')); __import__('gc').collect()"),
     ("external", "with Sessions() as session: session.execute(sa.insert(Row).values(job_id='lost'))"),
@@ -119,7 +120,10 @@ LOSES_ROWS = [
     ("transaction", "db.add(Row(job_id='lost'))\nwith suppress(Exception): db.close()"),
     ("transaction", "with db.begin_nested(): db.add(Row(job_id='lost'))\ndb.close()"),
 ]
+TEMPORARY = "sa.text('create temporary table wanted (id int primary key); insert into wanted values (1)')"
 KEEPS_ITS_WORD = [
+    ("external", f"Scoped.execute({TEMPORARY})"),
+    ("external", f"with Sessions() as report: report.execute({TEMPORARY})"),
     ("external", "Scoped.add(Row(job_id='discarded')); Scoped.flush(); Scoped.rollback()"),
     ("external", "Scoped.execute(sa.select(Row).with_for_update()).all()"),
     ("external", "Scoped.execute(sa.update(Row).where(Row.id < 0).values(job_id=''))"),
@@ -225,6 +229,7 @@ def test_handler_does_not_run_if_its_hook_fails_to_enter(run, outbox):
 
 
 QUOTING = [
+    ("external", "__import__('subprocess').check_call(['false', 'host=db password=hunter' + '2'])"),
     ("external", "Scoped.execute(sa.text('update nothing set token = :token'), {'token': 'hunter' + '2]\\n'})"),
     ("transaction", "db.execute(sa.text('insert into effect values (null, :token)'), {'token': 'a)\\nhunter' + '2'})"),
     (

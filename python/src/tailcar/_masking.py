@@ -29,6 +29,8 @@ QUOTED_VALUES = [
     re.compile(pattern)
     for pattern in (
         r"(\[(?:SQL )?parameters: ).*(?=\])",
+        # A failed subprocess is quoted with its arguments, such as a connection string. A URL's query is masked further below.
+        r"(?i)((?<![?&])password=)[^\s'\"]+",
         r"(input_value=).*(?=, input_type=)",
         r"(?s)(Failing row contains \().*(?=\)\.)",
         r"(?s)(\b[Kk]ey \(.*?\)=\().*(?=\) (?:already exists|is not present|is still referenced|is duplicated)|\)\.)",

@@ -4,11 +4,8 @@ from contextlib import closing
 from typing import Any
 
 from .._errors import lost_rows
+from .._guards.strays import HAS_WRITTEN
 from .._libpq import IDLE, IN_TRANSACTION
-
-# A write keeps this lock on its table, whereas a locking read takes a weaker one.
-HAS_WRITTEN = """select exists (select from pg_locks join pg_class on oid = relation
-                                 where pid = pg_backend_pid() and mode = 'RowExclusiveLock' and relpersistence <> 't')"""
 
 
 def commits_by_hand(database: Any) -> bool:

@@ -121,7 +121,8 @@ def _cursor(db: Any) -> Any:
 
 def _is_of(db: object, package: str, *names: str) -> bool:
     """Whether `db` is an instance of one of the named classes of `package`. Comparing names avoids importing the package."""
-    return any(base.__name__ in names and base.__module__.partition(".")[0] == package for base in type(db).__mro__)
+    # A tracer such as ddtrace wraps a connection in a proxy, of which only `__class__` tells what it stands for.
+    return any(base.__name__ in names and base.__module__.partition(".")[0] == package for base in db.__class__.__mro__)
 
 
 def _is_djangos(db: object) -> bool:

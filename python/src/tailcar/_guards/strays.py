@@ -28,6 +28,10 @@ REFUSED = (
     "the handler tried to write through {}, outside its job's transaction, so a retry would repeat the write: "
     "write through the job's own connection, or allow it in `with tailcar.outside_transaction():`"
 )
+# A write keeps one of these locks on its table, whereas a locking read takes a weaker one.
+HAS_WRITTEN = """select exists (select from pg_locks join pg_class on oid = relation
+                                 where pid = pg_backend_pid() and mode in ('RowExclusiveLock', 'AccessExclusiveLock')
+                                   and relpersistence <> 't' and relnamespace <> 'pg_catalog'::regnamespace)"""
 NAME = "select current_database(), has_function_privilege('pg_control_system()', 'execute')"
 CLUSTER = "select cast(system_identifier as text) from pg_control_system()"
 

@@ -20,6 +20,7 @@ from sqlalchemy.orm import Session, SessionTransaction, scoped_session
 
 from .._errors import Permanent, Uncommitted, lost_rows
 from . import owner as _owner
+from .strays import HAS_WRITTEN
 
 log = logging.getLogger("tailcar")
 
@@ -63,6 +64,15 @@ def has_changes(session: Session) -> bool:
     return session.is_active and bool(_written(session) or _has_pending(session))
 
 
+def would_lose_rows(session: Session) -> bool:
+    """Like `has_changes`, but asks the server whether the session has written only to temporary tables, as a report may."""
+    if has_changes(session) and not _has_pending(session) and (transaction := session.get_transaction()):
+        with suppress(Exception):
+            used = {connection for connection, *_ in transaction._connections.values()}
+            return any(each.dialect.name != "postgresql" or each.exec_driver_sql(HAS_WRITTEN).scalar() for each in used)
+    return has_changes(session)
+
+
 def _innermost(session: Session) -> SessionTransaction | None:
     return session.get_nested_transaction() or session.get_transaction()
 
@@ -97,7 +107,7 @@ def _is_failing() -> bool:
 def _error_of_closing(session: Session) -> BaseException | None:
     is_failing = vars(session).pop(IS_FAILING, False)
     if (attempt := _owner.current()) and attempt.is_in_handler():
-        if has_changes(session) and not (is_failing or _is_failing()):
+        if not (is_failing or _is_failing()) and would_lose_rows(session):
             return attempt.refuse(lost_rows("the handler closed a session without a commit"))
     elif (session.is_active and LATE_CALL in _written(session)) or _has_only_calls(session):
         error = Uncommitted(DROPPED)

@@ -75,7 +75,9 @@ class JobSessions:
         for session, use in self._all():
             # The changes in a test's own transaction need not be the handler's.
             is_handlers = session in self.changed or not self._is_of_test(session, use)
-            if use.by_handler and is_handlers and not _is_lent(session) and self._is_over(use) and unsaved.has_changes(session):
+            # An async session cannot ask the server from here.
+            has_changes = unsaved.has_changes if use.is_async else unsaved.would_lose_rows
+            if use.by_handler and is_handlers and not _is_lent(session) and self._is_over(use) and has_changes(session):
                 raise lost_rows("the handler returned without committing a session")
 
     def record_write(self, connection: Connection) -> None:

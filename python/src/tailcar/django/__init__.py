@@ -5,7 +5,6 @@ The package `tailcar.django` is also a Django app. In INSTALLED_APPS, it makes `
 
 import asyncio
 import inspect
-import logging
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -31,13 +30,10 @@ from .._django.sessions import Sessions, before_each_session, close_with_pool, i
 from .._django.tenant import restoring_tenant
 from .._errors import Error
 from .._libpq import close_and_wait, required_options
-from .._running.failure import explain
 from .._running.handler import Handler, Job
 from .._running.loop import Awaiter
 
 __all__ = ["Django"]
-
-log = logging.getLogger("tailcar")
 
 # Maps libpq's connection parameters to the keys that Django has for them in `DATABASES`, outside OPTIONS.
 SETTINGS = {"dbname": "NAME", "user": "USER", "password": "PASSWORD", "host": "HOST", "port": "PORT"}
@@ -209,17 +205,10 @@ def _replace_login(settings: dict[str, Any], parameters: Mapping[str, str]) -> N
 def _import_project() -> None:
     """Runs Django's system checks for their side effect, and ignores what they find.
 
-    The checks import the URLs, and so the views, and the signal receivers that only those import.
+    The checks import the URLs, and so the views, and the signal receivers that only those import. If that raises, no task may run,
+    since it would succeed without the rows of those receivers.
     """
-    errors = set()
-    # Run the checks one by one, since `run_checks` would stop at the first that raises.
-    for check in checks.registry.registry.get_checks():
-        try:
-            list(check(app_configs=None, databases=[]))
-        except Exception as error:
-            errors.add(explain(error))
-    if errors:
-        log.warning("Django's checks failed, so some signal receivers may be missing: %s", "; ".join(sorted(errors)))
+    checks.run_checks(databases=[])
 
 
 def _open(database: BaseDatabaseWrapper) -> None:

@@ -28,7 +28,7 @@ from .._django import results as _results
 from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, framework_of, frameworks_of
 from .._django.task import ID_LENGTH, Arguments, checker_of, handler_of
 from .._enqueuing.call import Call
-from .._enqueuing.job_type import Cancellation, JobType
+from .._enqueuing.job_type import Cancellation, JobType, Rescheduling
 from .._enqueuing.parts import enqueuing_one
 from .._enqueuing.plan import follow
 from .._enqueuing.request import DeadParts, JobRequest
@@ -40,7 +40,7 @@ from .._running import attempt as _attempt
 from .._running import log as _log
 from .._running.claim import read_death
 from .._running.handler import Death, Job, Timeout
-from . import Django
+from . import Django, _import_project
 
 __all__ = [
     "Backend",
@@ -53,6 +53,7 @@ __all__ = [
     "get_schedule",
     "options",
     "part",
+    "reschedule",
     "schedule",
     "status",
     "unschedule",
@@ -63,6 +64,7 @@ log = logging.getLogger("tailcar")
 F = TypeVar("F")
 
 CANCEL = "select lower(outcome) from tailcar_outbox.tailcar_cancel_job(:result_id)"
+RESCHEDULE = "select lower(outcome) from tailcar_outbox.tailcar_reschedule_job(:result_id, cast(:run_at as timestamptz))"
 CANCEL_PARTS = "select tailcar_outbox.tailcar_cancel_parts(:result_id)"
 
 # All declared tasks, by the backend's alias and the task's function. This is global, since each thread has a backend of its own.
@@ -125,8 +127,9 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
 
     def _find(self, path: str) -> Task[..., Any] | None:
         if path not in _by_path(self.alias):
-            # A web server imports only the tasks that it enqueues.
+            # A web server imports only the tasks that it enqueues, and a management command not those beside a view.
             autodiscover_modules("tasks")
+            _import_project()
         return _by_path(self.alias).get(path)
 
     def _options(self, task: Task[..., Any]) -> _Options:
@@ -149,8 +152,8 @@ def options(
 ) -> Callable[[F], F]:
     """Decorates a task, above or below `@task`. Other backends ignore it.
 
-    With `atomic`, the task's rows commit with its completion, and so exactly once. `every` is a cron expression in TIME_ZONE, at whose
-    ticks the task is enqueued without arguments. `on_failure` is a task that is enqueued with the same arguments if this one dies.
+    With `atomic`, the task's rows commit with its completion, and so exactly once. `every` is a cron expression in TIME_ZONE, whose
+    ticks enqueue the task without arguments. `on_failure` is a task that is enqueued with the same arguments if this one dies.
     With `checkpoint`, the task may return `tailcar.Continue` with a value of that type, and `current_job` has it in the next step.
     A task that is not atomic dies of an exception, unless it has `retry_for` or `max_attempts`.
     `timeout` is as in `Pipeline.transaction`, and the other options are those of `JobType`.
@@ -183,6 +186,13 @@ def cancel(result_id: str, backend: str = "default") -> Cancellation:
     return outcome
 
 
+def reschedule(result_id: str, run_after: datetime, backend: str = "default") -> Rescheduling:
+    """Moves a waiting or cancelled task to the time `run_after`, in the caller's transaction. See `JobType.reschedule`."""
+    call = Call(RESCHEDULE, {"result_id": result_id, "run_at": _aware(run_after)}, lambda row: row[0])
+    outcome: Rescheduling = call.run(connections[_backend(backend)._database]) if _is_id(result_id) else "unknown"
+    return outcome
+
+
 def part(
     task: Task[..., Any],
     args: Sequence[object] = (),
@@ -190,6 +200,7 @@ def part(
     *,
     key: str | None = None,
     group: str | None = None,
+    ignore_conflict: bool = False,
     size: int = 1,
     parts: Iterable[JobRequest] | None = None,
     dead_parts: DeadParts = "hold",
@@ -197,7 +208,16 @@ def part(
     """Prepares a call of `task` as a part, for `enqueue_after` or `tailcar.add_parts`. The options are those of `JobType.job`."""
     job_type, _ = _located(task)
     arguments, run_at = _checked(task, args, kwargs), _run_at(task)
-    return job_type.job(arguments, key=key, group=group, run_at=run_at, size=size, parts=parts, dead_parts=dead_parts)
+    return job_type.job(
+        arguments,
+        key=key,
+        group=group,
+        run_at=run_at,
+        ignore_conflict=ignore_conflict,
+        size=size,
+        parts=parts,
+        dead_parts=dead_parts,
+    )
 
 
 def enqueue_after(
@@ -208,10 +228,11 @@ def enqueue_after(
     parts: Iterable[JobRequest],
     key: str | None = None,
     group: str | None = None,
+    ignore_conflict: bool = False,
     dead_parts: DeadParts = "hold",
 ) -> TaskResult[Any]:
     """Enqueues `parts`, and `task` to run once they have all ended, in the caller's transaction. See `JobType.enqueue`."""
-    job = part(task, args, kwargs, key=key, group=group, parts=parts, dead_parts=dead_parts)
+    job = part(task, args, kwargs, key=key, group=group, ignore_conflict=ignore_conflict, parts=parts, dead_parts=dead_parts)
     return _backend(task.backend)._enqueue(task, args, kwargs or {}, job)
 
 
@@ -344,9 +365,11 @@ def _is_id(result_id: object) -> bool:
 
 
 def _run_at(task: Task[..., Any]) -> datetime | None:
-    if task.run_after and timezone.is_naive(task.run_after):
-        return timezone.make_aware(task.run_after, timezone.get_default_timezone())
-    return task.run_after
+    return task.run_after and _aware(task.run_after)
+
+
+def _aware(time: datetime) -> datetime:
+    return timezone.make_aware(time, timezone.get_default_timezone()) if timezone.is_naive(time) else time
 
 
 def _checked(task: Task[..., Any], args: Sequence[object], kwargs: Mapping[str, object] | None) -> Arguments:

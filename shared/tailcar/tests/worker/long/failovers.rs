@@ -45,7 +45,6 @@ async fn handler_that_hangs_until_the_server_ends_its_transaction_loses_an_attem
 
 #[testkit::test(OwnSchema)]
 async fn calls_that_end_in_an_outage_longer_than_the_lease_succeed_although_a_rival_is_back_first(
-    record_ended_leases(&db).await;
     db: PgPool,
 ) {
     let (service, lease) = (Service::silent(), 12 * LEASE);
@@ -56,6 +55,7 @@ async fn calls_that_end_in_an_outage_longer_than_the_lease_succeed_although_a_ri
         worker.until_health("200").await;
         (network, worker)
     };
+    record_ended_leases(&db).await;
     add(&db, Once {}, 3).await;
     let (of_holder, holder) = worker().await;
     service.until_called(3).await;
