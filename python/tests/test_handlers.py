@@ -273,7 +273,11 @@ def test_handler_s_role_path_or_cancellation_does_not_keep_its_job_from_finishin
 def test_rows_of_a_job_that_was_cancelled_meanwhile_do_not_commit(outbox, driver):
     job_id = outbox.add("odd")
 
-    outbox.deliver(handling(driver, lambda _: WORK.cancel(outbox.db, "odd")), job_id)
+    def cancel_from_elsewhere(_):
+        with tailcar.outside_transaction():
+            WORK.cancel(outbox.db, "odd")
+
+    outbox.deliver(handling(driver, cancel_from_elsewhere), job_id)
 
     assert (outbox.job(job_id).dead_reason, outbox.job(job_id).effects) == ("CANCELLED", 0)
 
