@@ -9,6 +9,7 @@ mod consumer;
 mod database;
 mod groups;
 mod harness;
+mod model;
 mod parts;
 mod protocol;
 mod receive;

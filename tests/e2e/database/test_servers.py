@@ -32,11 +32,14 @@ def test_store_works_on_another_version(version, monkeypatch):
 
 @pytest.mark.slow
 def test_store_works_through_a_pooler(servers, scratch):
-    """Except in the modules `needs_session`: a pooler allows no concurrent index build, and does not keep what SET has set."""
+    """Except in the modules `needs_session`: a pooler allows no concurrent index build, and does not keep what SET has set.
+
+    The model tests hold more connections than the pooler has.
+    """
     environment, server = os.environ | servers.variables, servers.now["postgres"]
     # These tests leave the migrated templates behind for the others.
     cargo_test.run(cargo_test.STORE, ["harness::"], environment)
-    subjects = [f"{name}::" for name in cargo_test.SUBJECTS if name not in ("database", "harness")]
+    subjects = [f"{name}::" for name in cargo_test.SUBJECTS if name not in ("database", "harness", "model")]
     with pgbouncer.running(pgbouncer.find(), server, scratch()) as port:
         pooled = {"DATABASE_URL": postgres.url(server | {"port": port}, DATABASE)}
         cargo_test.run(cargo_test.STORE, [*subjects, "--skip=needs_session::"], environment | pooled)

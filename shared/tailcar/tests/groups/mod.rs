@@ -5,7 +5,6 @@ mod bookmarks;
 mod changes;
 mod commits;
 mod enqueuing;
-mod model;
 mod neighbours;
 pub mod outbox;
 mod pages;

@@ -3,7 +3,6 @@
 mod cancelling;
 mod fixtures;
 mod limits;
-mod model;
 mod racing;
 mod rejecting;
 mod releasing;

@@ -1,4 +1,4 @@
-//! Jobs that are moved to another time. The model test has the rows after each move.
+//! Jobs that are moved to another time. The crossing model tries that in every state.
 
 use chrono::{DateTime, TimeDelta, Utc};
 use sqlx::PgPool;

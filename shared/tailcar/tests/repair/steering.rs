@@ -1,4 +1,4 @@
-//! Which jobs an operator's filter takes, and pauses. The model test has the moves themselves.
+//! Which jobs an operator's filter takes, and pauses. The crossing model has the moves themselves.
 
 use serde_json::{Value, json};
 use sqlx::PgPool;
