@@ -175,7 +175,7 @@ async fn schedule_of_an_undeclared_type_is_a_problem_until_a_pipeline_declares_i
 async fn overdue_schedule_is_named_and_its_advice_finds_the_transaction_that_holds_it(db: PgPool) {
     store(&db, "report", 1).await;
     assert_eq!(problems(&db, "overdue_schedule").await.len(), 0);
-    execute(&db, "update tailcar_stored_schedule set due_at = now() - interval '6 min'").await;
+    testkit::elapse(&db, Duration::from_mins(6)).await;
     let mut open = db.begin().await.unwrap();
     let edit = "select pg_backend_pid() from tailcar_set_schedule('report', 'Customer-1', '0 8 * * *')";
     let holder: i32 = sqlx::query_scalar(edit).fetch_one(&mut *open).await.unwrap();

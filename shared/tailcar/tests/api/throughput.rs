@@ -1,5 +1,7 @@
 //! The minutes behind the charts.
 
+use std::time::Duration;
+
 use chrono::DateTime;
 use sqlx::PgPool;
 use tailcar::monitor::throughput::{record, since};
@@ -128,9 +130,9 @@ async fn backlog_beyond_the_cap_is_measured_without_its_scheduled_jobs(db: PgPoo
 async fn outdated_measurement_is_given_with_its_age_and_never_as_the_present_size(db: PgPool) {
     fill(&db, "news", "flood", 2_000, "{}").await.unwrap();
     // Most of its jobs were cancelled since.
-    let outdated = "insert into tailcar_backlog (destination, jobs, measured_at) values ('news', 9000, now() - interval '10 min');
-                    update outbox set enqueued_at = now() - interval '20 min'";
-    execute(&db, outdated).await;
+    testkit::elapse(&db, Duration::from_mins(10)).await;
+    execute(&db, "insert into tailcar_backlog (destination, jobs) values ('news', 9000)").await;
+    testkit::elapse(&db, Duration::from_mins(10)).await;
 
     let (page, now) = (get(&db, "/pipeline").await.1, read(&db, "/v1/pipeline").await);
 

@@ -8,7 +8,8 @@ use super::fixtures::*;
 async fn parent_joins_its_line_and_begins_to_age_only_at_its_release(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &[]).await;
     try_parent(&outbox.db, "a0", parts(&["a2", "a1"]), "hold").await.unwrap();
-    outbox.execute("update job_waiting set run_at = now() - interval '1 day', max_age = '1 hour'").await;
+    outbox.execute("update job_waiting set max_age = '1 hour'").await;
+    testkit::elapse(&outbox.db, 24 * HOUR).await;
     outbox.add(&["a3"]).await;
 
     assert_eq!(outbox.drain().await, ["a2", "a1", "a3", "a0"]);

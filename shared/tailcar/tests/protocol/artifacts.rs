@@ -26,11 +26,6 @@ async fn state(db: &PgPool, key: &str) -> Option<String> {
     state.bind(key).fetch_optional(db).await.unwrap()
 }
 
-async fn a_day_later(db: &PgPool) {
-    let later = "update artifact set delete_at = delete_at - interval '1 day', deleted_at = deleted_at - interval '1 day'";
-    sqlx::query(later).execute(db).await.unwrap();
-}
-
 #[testkit::test(OwnSchema)]
 async fn key_that_nobody_refers_to_is_deleted_twice_and_then_forgotten(db: PgPool) {
     announced(&db, "a").await;
@@ -43,7 +38,7 @@ async fn key_that_nobody_refers_to_is_deleted_twice_and_then_forgotten(db: PgPoo
         mark_deleted(&db, &keys).await.unwrap();
         mark_deleted(&db, &keys).await.unwrap(); // by another sweeper that read the same
         assert!(read_deletable(&db, 10).await.unwrap().is_empty());
-        a_day_later(&db).await;
+        testkit::elapse(&db, Duration::from_hours(24)).await;
     }
     assert_eq!(state(&db, "a").await, None);
 }

@@ -1,6 +1,7 @@
 //! A key absorbs a repeat of its request and nothing else, however the job is enqueued.
 
 use std::assert_matches;
+use std::time::Duration;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use serde::{Deserialize, Serialize};
@@ -91,16 +92,6 @@ fn order(key: &str) -> Order {
     Order { selection, dry_run: false, who: "on call".to_owned(), why: "a test".to_owned() }
 }
 
-/// Makes it seem that all jobs were requested so much earlier.
-async fn elapse(db: &PgPool, minutes: i32) {
-    for (table, time) in [("job", "requested_at"), ("outbox", "enqueued_at")] {
-        let earlier =
-            ["created_at", time].map(|column| format!("{column} = {column} - $1 * interval '1 min'"));
-        let update = format!("update {table} set {}", earlier.join(", "));
-        sqlx::query(AssertSqlSafe(update)).bind(minutes).execute(db).await.unwrap();
-    }
-}
-
 #[testkit::test(OwnSchema)]
 async fn request_for_another_time_conflicts_and_names_reschedule(db: PgPool) {
     for way in WAYS {
@@ -122,7 +113,7 @@ async fn late_repeat_is_known_by_its_first_instant_its_first_delay_or_the_jobs_p
     for way in WAYS {
         let key = format!("{way:?}");
         in_minutes(600).enqueue(&db, way, &key).await.unwrap();
-        elapse(&db, 100).await;
+        testkit::elapse(&db, Duration::from_mins(100)).await;
         let moved = in_minutes(900);
         Reminder::reschedule(&mut db.acquire().await.unwrap(), &key, moved.run_at.unwrap()).await.unwrap();
 
@@ -137,7 +128,7 @@ async fn late_repeat_is_known_by_its_first_instant_its_first_delay_or_the_jobs_p
 async fn every_past_time_means_now(db: PgPool) {
     in_minutes(-5).enqueue(&db, Way::Rust, "past").await.unwrap();
     in_minutes(5).enqueue(&db, Way::Rust, "passed").await.unwrap();
-    elapse(&db, 100).await;
+    testkit::elapse(&db, Duration::from_mins(100)).await;
 
     for request in [in_minutes(-1_000), in_minutes(-95), Request::default()] {
         request.assert_known(&db, "past").await;

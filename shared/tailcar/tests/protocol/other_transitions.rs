@@ -97,14 +97,6 @@ async fn publish(db: &PgPool, id: &JobId) {
     run(db, sent, id).await;
 }
 
-/// Lets a day pass for the job and its message.
-async fn a_day_passes(db: &PgPool, id: &JobId) {
-    let job = "update outbox set next_attempt_at = next_attempt_at - interval '1 day',
-                      lease_until = lease_until - interval '1 day', sent_at = sent_at - interval '1 day',
-                      enqueued_at = enqueued_at - interval '1 day' where job_id = $1";
-    run(db, job, id).await;
-}
-
 /// A job in `status` that `step` could move.
 async fn job_for(db: &PgPool, step: Move, status: JobStatus) -> JobId {
     let id = queued_job(db).await;
@@ -118,7 +110,7 @@ async fn move_without_a_claim_goes_where_the_table_says_from_every_state(db: PgP
     for step in Move::ALL {
         for from in testkit::jobs::ORDINARY_STATES {
             let id = job_for(&db, step, from).await;
-            a_day_passes(&db, &id).await;
+            testkit::elapse(&db, Duration::from_hours(24)).await;
             let before = row(&db, &id).await;
 
             step.make(&db, &id).await;
@@ -140,7 +132,7 @@ async fn move_without_a_claim_goes_where_the_table_says_from_every_state(db: PgP
 async fn live_lease_stops_every_move_but_its_holders(db: PgPool) {
     for step in Move::ALL {
         let id = job_for(&db, step, JobStatus::Claimed).await;
-        a_day_passes(&db, &id).await;
+        testkit::elapse(&db, Duration::from_hours(24)).await;
         run(&db, "update outbox set lease_until = now() + interval '1 hour' where job_id = $1", &id).await;
         let before = row(&db, &id).await;
 
@@ -159,7 +151,7 @@ async fn message_or_event_of_an_older_generation_moves_nothing(db: PgPool) {
             redrive(&db, &id).await;
             put_in_state(&db, &id, from).await;
             step.prepare(&db, &id).await;
-            a_day_passes(&db, &id).await;
+            testkit::elapse(&db, Duration::from_hours(24)).await;
             let before = row(&db, &id).await;
 
             step.make(&db, &id).await;
@@ -173,7 +165,7 @@ async fn message_or_event_of_an_older_generation_moves_nothing(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn reconciler_leaves_a_job_alone_whose_event_is_not_sent_yet_or_was_sent_just_now(db: PgPool) {
     let unsent = queued_job(&db).await;
-    a_day_passes(&db, &unsent).await;
+    testkit::elapse(&db, Duration::from_hours(24)).await;
     let fresh = queued_job(&db).await;
     publish(&db, &fresh).await;
     let before = (row(&db, &unsent).await, row(&db, &fresh).await);

@@ -1,5 +1,7 @@
 //! Which ticks of a schedule get a job: after outages, changes, a wrong clock and a panic.
 
+use std::time::Duration;
+
 use chrono::{Datelike, TimeDelta, Timelike, Utc};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -27,11 +29,6 @@ async fn run(db: &PgPool, schedules: &[&str]) {
     periodic.enqueue(db, TimeDelta::zero()).await.unwrap();
 }
 
-async fn pass(db: &PgPool, time: &str) {
-    let back = sqlx::query("update tailcar_schedule set enqueued_until = enqueued_until - $1::interval");
-    back.bind(time).execute(db).await.unwrap();
-}
-
 #[testkit::test(OwnSchema)]
 async fn only_a_schedule_that_stayed_catches_up_after_weeks(db: PgPool) {
     // No tick falls into the moment of a run.
@@ -41,7 +38,7 @@ async fn only_a_schedule_that_stayed_catches_up_after_weeks(db: PgPool) {
     let (first, other) = both.split_at(1);
     for (then, ticks) in [(other, 0), (&both[..], 10)] {
         run(&db, first).await;
-        pass(&db, "70 days").await;
+        testkit::elapse(&db, Duration::from_hours(70 * 24)).await;
 
         run(&db, then).await;
 
@@ -52,7 +49,7 @@ async fn only_a_schedule_that_stayed_catches_up_after_weeks(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn long_outage_leaves_the_ticks_of_the_last_hour_and_a_hundred_before_and_reports_the_rest(db: PgPool) {
     run(&db, &[EACH_MINUTE]).await;
-    pass(&db, "30 days").await;
+    testkit::elapse(&db, Duration::from_hours(30 * 24)).await;
 
     run(&db, &[EACH_MINUTE]).await;
 
@@ -64,7 +61,8 @@ async fn long_outage_leaves_the_ticks_of_the_last_hour_and_a_hundred_before_and_
 #[testkit::test(OwnSchema)]
 async fn schedule_goes_on_after_the_clock_was_a_year_ahead(db: PgPool) {
     run(&db, &[EACH_MINUTE]).await;
-    pass(&db, "-1 year").await;
+    let ahead = "update tailcar_schedule set enqueued_until = enqueued_until + interval '1 year'";
+    sqlx::query(ahead).execute(&db).await.unwrap();
     let mut periodic = PeriodicJobs::default();
     periodic.add(EACH_MINUTE.parse().unwrap(), |_| Reminder);
 
@@ -76,7 +74,7 @@ async fn schedule_goes_on_after_the_clock_was_a_year_ahead(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn missed_tick_that_is_older_than_max_age_gets_no_job(db: PgPool) {
     run(&db, &[EACH_MINUTE]).await;
-    pass(&db, "30 min").await;
+    testkit::elapse(&db, Duration::from_mins(30)).await;
     let mut periodic = PeriodicJobs::default();
     periodic.add(EACH_MINUTE.parse().unwrap(), |_| crate::protocol::scheduling::Reminder);
 

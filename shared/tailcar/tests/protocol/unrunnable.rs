@@ -1,5 +1,7 @@
 //! The rule by which a job waits for a release that can run it, through the SQL functions that a consumer in any language calls.
 
+use std::time::Duration;
+
 use sqlx::{AssertSqlSafe, PgPool};
 use tailcar::monitor::Gauges;
 use testkit::jobs::{queued_job, redrive, succeed_where};
@@ -13,18 +15,16 @@ async fn execute(db: &PgPool, statements: &str) {
     sqlx::raw_sql(AssertSqlSafe(statements)).execute(db).await.unwrap();
 }
 
-async fn make_due(db: &PgPool) {
-    execute(db, "update outbox set next_attempt_at = now(), lease_until = lease_until - interval '1 hour'")
-        .await;
-}
+/// This ends every lease and wait here.
+const PAUSE: Duration = Duration::from_secs(61);
 
 async fn fail_all(db: &PgPool, kind: &str) {
-    make_due(db).await;
+    testkit::elapse(db, PAUSE).await;
     execute(db, &format!("select tailcar_fail(claim.job_id, token, '{kind}', 'error') from {CLAIMS}")).await;
 }
 
 async fn claim_without_handler(db: &PgPool) {
-    make_due(db).await;
+    testkit::elapse(db, PAUSE).await;
     execute(db, &format!("select claim.action from {}", CLAIMS.replace("'1 min'", "'1 min', '{}'"))).await;
 }
 
@@ -45,7 +45,7 @@ async fn count_starts_again_once_the_handler_has_started_and_after_a_redrive(db:
         assert!(whole(&db, COUNT).await >= 2);
         match between {
             "crash" => {
-                make_due(&db).await;
+                testkit::elapse(&db, PAUSE).await;
                 execute(&db, &format!("select claim.action from {CLAIMS}")).await;
             }
             "redrive" => {
@@ -87,7 +87,7 @@ async fn three_jobs_without_a_handler_for_five_minutes_are_failing_unless_their_
     for jobs in 1..=3 {
         queued_job(&db).await;
         claim_without_handler(&db).await;
-        execute(&db, "update outbox set (enqueued_at, unrunnable_since) = (now() - interval '6 min', now() - interval '5 min')").await;
+        testkit::elapse(&db, Duration::from_mins(6)).await;
         assert_eq!(is_failing().await, jobs == 3);
     }
 

@@ -6,7 +6,7 @@ use tailcar::relay::sender::BatchEntry;
 use testkit::QueueFault;
 use testkit::outbox::{fill, fill_events};
 
-use crate::relay::fixtures::{NEWS, drain, let_time_pass, number, relay, url};
+use crate::relay::fixtures::{LONGEST_BACKOFF, NEWS, drain, number, relay, url};
 
 #[testkit::test(OwnSchema)]
 async fn lost_answer_repeats_messages_and_loses_none(db: PgPool) {
@@ -16,7 +16,7 @@ async fn lost_answer_repeats_messages_and_loses_none(db: PgPool) {
 
     let first = drain(&relay).await;
     assert_eq!((first.published, first.ending), (0, Ending::BackingOff));
-    let_time_pass(&db).await;
+    testkit::elapse(&db, LONGEST_BACKOFF).await;
     let second = drain(&relay).await;
 
     assert_eq!(second.published, 10);
@@ -41,7 +41,7 @@ async fn each_entry_has_the_answer_with_its_own_id(db: PgPool) {
             .await
             .unwrap();
     assert_eq!(left, [("body 2".to_owned(), 1)]);
-    let_time_pass(&db).await;
+    testkit::elapse(&db, LONGEST_BACKOFF).await;
     drain(&relay).await;
     assert_eq!(bodies(&relay.sender().taken(&url(NEWS))), ["body 0", "body 1", "body 2", "body 3"]);
 }
@@ -59,7 +59,7 @@ async fn entry_in_neither_list_counts_as_not_sent(db: PgPool) {
     relay.sender().fail_next(&url(NEWS), [QueueFault::Forget(1)]);
 
     let first = drain(&relay).await;
-    let_time_pass(&db).await;
+    testkit::elapse(&db, LONGEST_BACKOFF).await;
     let second = drain(&relay).await;
 
     assert_eq!((first.published, first.transient, second.published), (2, 1, 1));

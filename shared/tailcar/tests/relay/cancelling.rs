@@ -1,5 +1,7 @@
 //! An operator cancels integration events that are not sent yet.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use sqlx::PgPool;
 use tailcar::monitor::Gauges;
@@ -39,7 +41,7 @@ async fn cancelled_event_is_not_sent_until_it_is_redriven_and_can_then_be_cancel
 #[testkit::test(OwnSchema)]
 async fn advice_for_a_retired_queue_drops_the_previewed_events_and_ends_the_problem(db: PgPool) {
     let ids = tell(&db, &["a1", "a2", "b1"]).await;
-    execute(&db, "update integration_event set created_at = now() - interval '40 days'").await;
+    testkit::elapse(&db, Duration::from_hours(40 * 24)).await;
     let status = async || get(&tailcar::api::direct(db.clone()), "/v1/pipeline").await;
     assert!(status().await.contains("`tailcar cancel --state queued --destination bookings.fifo`"));
     execute(&db, "select tailcar_publish('audit', 'kept')").await;

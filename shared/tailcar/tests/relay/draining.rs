@@ -89,7 +89,7 @@ async fn events_of_an_unknown_destination_are_dead_with_their_jobs_after_the_gra
     let relay = relay(&db);
     assert_eq!(relay.run(BUDGET).await.unwrap().unknown_destination, 0);
 
-    execute(&db, "update outbox set send_at = now() - interval '11 min'").await;
+    testkit::elapse(&db, Duration::from_mins(11)).await;
 
     assert_eq!(relay.run(BUDGET).await.unwrap().unknown_destination, 3);
     let dead = "select count(*) from jobs where dead_reason = 'UNSENDABLE' and last_error like 'UNKNOWN_DESTINATION: %'";

@@ -15,7 +15,7 @@ use tailcar::repair::operator::{dismiss::dismiss, redrive::redrive};
 use tailcar::{JobId, NewEvent, publish};
 use testkit::{QueueFault, Queues};
 
-use crate::relay::fixtures::{BUDGET, execute, let_time_pass, number, settings, url};
+use crate::relay::fixtures::{BUDGET, LONGEST_BACKOFF, execute, number, settings, url};
 
 pub const ORDERED: &str = "bookings.fifo";
 
@@ -80,7 +80,7 @@ async fn event_that_fails_holds_back_the_later_ones_of_its_key_and_no_others(db:
     drain(&relay).await;
     assert_eq!(bodies(&relay), ["b1", "b2"]);
 
-    let_time_pass(&db).await;
+    testkit::elapse(&db, LONGEST_BACKOFF).await;
     drain(&relay).await;
     assert_eq!(bodies(&relay), ["b1", "b2", "a1", "a2", "a3"]);
     assert!(taken(&relay).iter().all(|entry| entry.group_id.as_deref() == Some(&entry.body[..1])));

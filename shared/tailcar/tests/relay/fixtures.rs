@@ -13,6 +13,8 @@ use tokio::time::{sleep, timeout};
 
 /// The time of an invocation, far more than any test here needs.
 pub const BUDGET: Duration = Duration::from_mins(1);
+/// No event or lane waits longer after a failure.
+pub const LONGEST_BACKOFF: Duration = Duration::from_hours(1);
 pub const NEWS: &str = "news";
 
 pub fn url(destination: &str) -> String {
@@ -22,7 +24,7 @@ pub fn url(destination: &str) -> String {
 /// One pass without lingering, and long pauses after errors.
 pub fn settings(destinations: &[&str]) -> Settings {
     Settings {
-        backoff: Backoff { base: Duration::from_hours(1), cap: Duration::from_hours(1) },
+        backoff: Backoff { base: LONGEST_BACKOFF, cap: LONGEST_BACKOFF },
         linger: Duration::ZERO,
         send_timeout: Duration::from_millis(500),
         ..Settings::new(destinations.iter().map(|name| ((*name).to_owned(), url(name))).collect())
@@ -59,13 +61,6 @@ pub async fn execute(db: &PgPool, sql: &'static str) {
 
 pub async fn number(db: &PgPool, sql: &'static str) -> i64 {
     sqlx::query_scalar(sql).fetch_one(db).await.unwrap()
-}
-
-/// Ends all pauses of events and lanes.
-pub async fn let_time_pass(db: &PgPool) {
-    execute(db, "update outbox set send_at = now() where send_at is not null").await;
-    execute(db, "update integration_event set next_attempt_at = now() where status = 'NEW'").await;
-    execute(db, "update lane set retry_at = now() where retry_at is not null").await;
 }
 
 /// Waits until `count` is not zero.

@@ -55,7 +55,7 @@ async fn lane_of_a_relay_that_died_is_drained_when_its_lease_ends(db: PgPool) {
         .await;
     assert_eq!(drain(&relay).await.ending, Ending::Held);
 
-    execute(&db, "update lane set lease_until = now()").await;
+    testkit::elapse(&db, Duration::from_secs(10)).await;
 
     assert_eq!(drain(&relay).await.published, 20);
 }

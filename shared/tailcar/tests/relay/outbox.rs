@@ -205,7 +205,7 @@ async fn event_whose_job_is_being_worked_on_stays_new_and_is_looked_at_when_that
     assert_eq!(message(&db).await.0, "NEW");
     assert_eq!(job(&db).await.0, "CLAIMED");
     assert!(due(&db).await.is_empty());
-    execute(&db, "update outbox set lease_until = now()").await;
+    testkit::elapse(&db, Duration::from_hours(1)).await;
     assert_eq!(due(&db).await[0].key, key);
 }
 
@@ -237,7 +237,7 @@ async fn events_of_unknown_destinations_are_found_after_the_grace_and_no_more_th
     let find = async |limit| burial::find_unroutable(&db, &configured, grace, limit).await.unwrap();
     assert!(find(100).await.is_empty(), "a rolling deploy may still bring their relay");
 
-    execute(&db, "update outbox set send_at = now() - interval '11 min'").await;
+    testkit::elapse(&db, Duration::from_mins(11)).await;
 
     let mut destinations: Vec<_> = find(100).await.into_iter().map(|event| event.destination).collect();
     destinations.sort();

@@ -1,6 +1,8 @@
 //! A key keeps its order through redrives and restores. Where it cannot, the event still arrives, and only its id
 //! tells it from a repeat.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use serde_json::{Value, json};
 use sqlx::PgPool;
@@ -12,7 +14,7 @@ use testkit::outbox::{count, fill};
 use testkit::{QueueFault, Queues};
 
 use crate::relay::events::{ORDERED, bodies, drain, relay, taken};
-use crate::relay::fixtures::{self, BUDGET, NEWS, execute, let_time_pass, number, settings, url};
+use crate::relay::fixtures::{self, BUDGET, LONGEST_BACKOFF, NEWS, execute, number, settings, url};
 
 /// Publishes events of `key` whose bodies are the numbers from `first` to `last`; returns their ids.
 async fn publish(db: &PgPool, key: &str, first: i32, last: i32) -> Vec<String> {
@@ -46,7 +48,7 @@ fn redriven(report: &Value) -> Vec<&str> {
 
 /// Lets the time pass that lies between two events at the rate 0.01.
 async fn tick(db: &PgPool) {
-    execute(db, "update integration_event set next_attempt_at = next_attempt_at - interval '100 s'").await;
+    testkit::elapse(db, Duration::from_secs(100)).await;
 }
 
 #[track_caller]
@@ -198,7 +200,7 @@ mod long {
                 drain(&relay).await;
             }
             while count(&db, ORDERED, "NEW").await.unwrap() > 0 {
-                let_time_pass(&db).await;
+                testkit::elapse(&db, LONGEST_BACKOFF).await;
                 drain(&relay).await;
             }
 
@@ -273,7 +275,7 @@ async fn event_that_is_always_refused_frees_its_key_and_can_be_dismissed(db: PgP
     for _ in 0..25 {
         assert_eq!(count(&db, ORDERED, "DEAD").await.unwrap(), 0);
         drain(&relay).await;
-        let_time_pass(&db).await;
+        testkit::elapse(&db, LONGEST_BACKOFF).await;
     }
 
     assert_received(&relay, "k", [1, 3, 4, 5]);
@@ -289,13 +291,13 @@ async fn job_whose_message_is_always_refused_is_dead_only_once_its_queue_accepts
     let relay = fixtures::relay(&db);
     relay.sender().poison(&url(NEWS), &bad);
     for _ in 0..30 {
-        let_time_pass(&db).await;
+        testkit::elapse(&db, LONGEST_BACKOFF).await;
         assert_eq!(fixtures::drain(&relay).await.dead, 0);
     }
 
     fill(&db, NEWS, "good", 1, "{}").await.unwrap();
     assert_eq!(fixtures::drain(&relay).await.published, 1);
-    let_time_pass(&db).await;
+    testkit::elapse(&db, LONGEST_BACKOFF).await;
 
     assert_eq!(fixtures::drain(&relay).await.dead, 1);
 }

@@ -11,7 +11,7 @@ use testkit::{Health, QueueFault, Queues};
 use tokio::sync::watch;
 
 use crate::relay::fixtures::{
-    BUDGET, NEWS, drain, let_time_pass, number, relay, settings, until, url, while_lingering,
+    BUDGET, LONGEST_BACKOFF, NEWS, drain, number, relay, settings, until, url, while_lingering,
 };
 
 #[testkit::test(OwnSchema)]
@@ -110,12 +110,12 @@ async fn lane_in_trouble_sends_one_probe_and_flows_at_once_when_it_is_well(db: P
     let early = drain(&relay).await;
     assert_eq!((early.ending, early.reads), (Ending::BackingOff, 0), "it is too early for a probe");
 
-    let_time_pass(&db).await;
+    testkit::elapse(&db, LONGEST_BACKOFF).await;
     let probed = drain(&relay).await;
     assert_eq!((probed.batches, probed.back_offs, probed.published), (1, 1, 0));
     assert_eq!(relay.sender().calls(&url(NEWS)), calls + 1);
 
-    let_time_pass(&db).await;
+    testkit::elapse(&db, LONGEST_BACKOFF).await;
     relay.sender().set_health(&url(NEWS), Health::Well);
     let recovered = drain(&relay).await;
     assert_eq!((recovered.published, recovered.batches), (200, 21), "the probe sends one event");
@@ -148,11 +148,11 @@ async fn events_that_fail_every_call_they_are_in_do_not_block_their_lane(db: PgP
     // Each bad one fails a probe once. After that it does not hold up the others, however often it is due.
     for _ in 0..20 {
         drain(&relay).await;
-        let_time_pass(&db).await;
+        testkit::elapse(&db, LONGEST_BACKOFF).await;
     }
     let later = drain(&relay).await;
     fill_events(&db, NEWS, 50, "good").await.unwrap();
-    let_time_pass(&db).await;
+    testkit::elapse(&db, LONGEST_BACKOFF).await;
     let latest = drain(&relay).await;
 
     assert_eq!(count(&db, NEWS, "PUBLISHED").await.unwrap(), 150);

@@ -10,7 +10,7 @@ use tailcar::repair::reconciler::{Pace, Position, requeue};
 use tailcar::{Identity, JobId};
 use testkit::transition::Transition;
 
-use crate::repair::fixtures::{DESTINATION, job, job_in, message, order, pass, put, read};
+use crate::repair::fixtures::{DESTINATION, job, job_in, message, order, put, read};
 
 async fn verdict(db: &PgPool, job_id: &JobId, generation: i32) -> Decision {
     let asked = [JobRef { job_id: job_id.clone(), redrive_generation: generation }];
@@ -51,7 +51,7 @@ async fn job_in_every_state_is_left_as_it_is_and_gets_a_new_message_unless_it_is
 #[testkit::test(OwnSchema)]
 async fn each_return_doubles_the_wait_for_the_next_message_and_none_kills_the_job(db: PgPool) {
     let job_id = job(&db, "patient").await;
-    pass(&db, Duration::from_mins(6)).await;
+    testkit::elapse(&db, Duration::from_mins(6)).await;
     let requeued = requeue(&db, &Pace::default(), &Position::default()).await.unwrap().requeued;
     assert_eq!(requeued.len(), 1, "a wake-up by the reconciler is not a return");
     let mut minutes = Vec::new();

@@ -8,11 +8,11 @@ use tailcar::job::JobStatus;
 use testkit::number::whole;
 use testkit::outbox::fill;
 
-use super::fixtures::{DESTINATION, job, job_in, pass, put, read, tie_to_window};
+use super::fixtures::{DESTINATION, job, job_in, put, read, tie_to_window};
 
 async fn outlive_max_age(db: &PgPool) {
     sqlx::query("update outbox set max_age = '1 min'").execute(db).await.unwrap();
-    pass(db, Duration::from_mins(2)).await;
+    testkit::elapse(db, Duration::from_mins(2)).await;
 }
 
 /// Returns the size of each batch. The previous run was a minute ago.

@@ -2,8 +2,6 @@
 
 #![allow(dead_code, reason = "the binaries `store` and `long` each use a part of this file")]
 
-use std::time::Duration;
-
 use sqlx::PgPool;
 use tailcar::job::JobStatus;
 use tailcar::repair::operator::order::{Order, Selection};
@@ -89,30 +87,6 @@ pub async fn tie_to_window(db: &PgPool, job_id: &JobId, generation: i32) {
     .execute(db)
     .await
     .unwrap();
-}
-
-/// Lets time pass: moves all timestamps in all rows back.
-pub async fn pass(db: &PgPool, time: Duration) {
-    let seconds = time.as_secs_f64();
-    for statement in [
-        "update outbox
-            set next_attempt_at  = next_attempt_at - make_interval(secs => $1),
-                lease_until      = lease_until - make_interval(secs => $1),
-                last_requeued_at = last_requeued_at - make_interval(secs => $1),
-                enqueued_at      = enqueued_at - make_interval(secs => $1),
-                send_at          = send_at - make_interval(secs => $1),
-                sent_at          = sent_at - make_interval(secs => $1)",
-        "update job_success
-            set enqueued_at = enqueued_at - make_interval(secs => $1),
-                finished_at = finished_at - make_interval(secs => $1),
-                sent_at     = sent_at - make_interval(secs => $1)",
-        "update job_death
-            set enqueued_at = enqueued_at - make_interval(secs => $1),
-                finished_at = finished_at - make_interval(secs => $1),
-                sent_at     = sent_at - make_interval(secs => $1)",
-    ] {
-        sqlx::query(statement).bind(seconds).execute(db).await.unwrap();
-    }
 }
 
 /// Marks everything that is NEW and due as sent, like the relay.

@@ -1,5 +1,7 @@
 //! What the gauges count, and that history costs them nothing. Measured in buffers, never in time.
 
+use std::time::Duration;
+
 use sqlx::PgPool;
 use tailcar::job::JobStatus;
 use tailcar::monitor::gauges::{self, COUNT_MAX, Dead};
@@ -149,8 +151,7 @@ async fn stale_jobs_hide_no_dead_one(db: PgPool) {
     execute(&db, "select tailcar_record_death(outbox, 'STALE', null) from outbox").await;
     let dead = queued_job(&db).await;
     put_in_state(&db, &dead, JobStatus::Dead).await;
-    execute(&db, "update job_death set finished_at = now() - interval '1 day' where dead_reason <> 'STALE'")
-        .await;
+    testkit::elapse(&db, Duration::from_hours(24)).await;
 
     let found = gauges::dead(&db).await.unwrap();
 
@@ -162,8 +163,7 @@ async fn stale_jobs_hide_no_dead_one(db: PgPool) {
 async fn event_for_others_that_is_not_sent_shows_its_age(db: PgPool) {
     fill(&db, "news", "a", 1, "{}").await.unwrap();
     execute(&db, "select tailcar_publish('mail', 'x')").await;
-    execute(&db, "update outbox set enqueued_at = now() - interval '1 hour', next_attempt_at = now() - interval '1 hour'").await;
-    execute(&db, "update integration_event set created_at = now() - interval '1 hour'").await;
+    testkit::elapse(&db, Duration::from_hours(1)).await;
 
     let waiting = gauges::new_events(&db).await.unwrap();
 

@@ -7,7 +7,7 @@ use tailcar::JobId;
 use tailcar::job::JobStatus;
 use tailcar::repair::reconciler::{Pace, Position, Requeued};
 
-use crate::repair::fixtures::{job, job_in, message, order, pass, put, read, relay};
+use crate::repair::fixtures::{job, job_in, message, order, put, read, relay};
 
 const MINUTE: Duration = Duration::from_mins(1);
 
@@ -28,7 +28,7 @@ async fn execute(db: &PgPool, statement: &'static str, job_id: &JobId) {
 async fn job_in_every_state_is_requeued_exactly_if_it_is_not_terminal(db: PgPool) {
     for status in testkit::jobs::ORDINARY_STATES {
         let job_id = job_in(&db, status.as_str(), status).await;
-        pass(&db, 6 * MINUTE).await;
+        testkit::elapse(&db, 6 * MINUTE).await;
         let before = read(&db, &job_id).await;
 
         let found = requeued(&db).await.contains(&job_id.to_string());
@@ -51,13 +51,13 @@ async fn anything_that_happened_within_the_safe_delay_keeps_the_job_quiet(db: Pg
         "update outbox set lease_until = now() where job_id = $1",
         "update outbox set sent_at = now() where job_id = $1",
     ] {
-        pass(&db, 10 * MINUTE).await;
+        testkit::elapse(&db, 10 * MINUTE).await;
         execute(&db, recent, &job_id).await;
         assert!(requeued(&db).await.is_empty(), "{recent}");
-        pass(&db, Duration::from_secs(290)).await;
+        testkit::elapse(&db, Duration::from_secs(290)).await;
         assert!(requeued(&db).await.is_empty(), "{recent}");
     }
-    pass(&db, Duration::from_secs(20)).await;
+    testkit::elapse(&db, Duration::from_secs(20)).await;
     assert_eq!(requeued(&db).await, [job_id.to_string()]);
 }
 
@@ -65,7 +65,7 @@ async fn anything_that_happened_within_the_safe_delay_keeps_the_job_quiet(db: Pg
 async fn job_waiting_for_a_late_attempt_or_a_live_lease_is_not_requeued(db: PgPool) {
     let late = job_in(&db, "late", JobStatus::Retry).await;
     let held = job(&db, "held").await;
-    pass(&db, 10 * MINUTE).await;
+    testkit::elapse(&db, 10 * MINUTE).await;
     execute(&db, "update outbox set next_attempt_at = now() + interval '1 hour' where job_id = $1", &late)
         .await;
     put(&db, &held, JobStatus::Claimed, 3600.0).await;
@@ -79,12 +79,12 @@ async fn event_the_relay_still_has_to_send_is_not_requeued(db: PgPool) {
     let redriven = job_in(&db, "redriven", JobStatus::Dead).await;
     tailcar::repair::operator::redrive::redrive(&db, &order(&[&redriven]), None).await.unwrap();
     execute(&db, "update outbox set send_at = now(), sent_at = null where job_id = $1", &unsent).await;
-    pass(&db, 10 * MINUTE).await;
+    testkit::elapse(&db, 10 * MINUTE).await;
 
     assert!(requeued(&db).await.is_empty());
 
     relay(&db).await;
-    pass(&db, 10 * MINUTE).await;
+    testkit::elapse(&db, 10 * MINUTE).await;
     assert_eq!(requeued(&db).await.len(), 2);
     assert_eq!(message(&db, &redriven).await, Some(("NEW", 2)));
 }
@@ -94,7 +94,7 @@ async fn reconcilers_at_the_same_moment_wake_a_job_once(db: PgPool) {
     for name in 0..40 {
         job(&db, &name.to_string()).await;
     }
-    pass(&db, 6 * MINUTE).await;
+    testkit::elapse(&db, 6 * MINUTE).await;
 
     let (a, b, c) = tokio::join!(requeued(&db), requeued(&db), requeued(&db));
 
@@ -108,7 +108,7 @@ async fn reconcilers_at_the_same_moment_wake_a_job_once(db: PgPool) {
 #[testkit::test(OwnSchema)]
 async fn reconciler_that_meets_an_uncommitted_wake_up_leaves_it_alone(db: PgPool) {
     job(&db, "contended").await;
-    pass(&db, 6 * MINUTE).await;
+    testkit::elapse(&db, 6 * MINUTE).await;
 
     let mut first = db.begin().await.unwrap();
     assert_eq!(requeue(&mut *first, &Pace::default()).await.len(), 1);
@@ -124,7 +124,7 @@ async fn consumers_down_for_a_day_get_few_messages_a_job(db: PgPool) {
         job(&db, &name.to_string()).await;
     }
     for _ in 0..24 * 60 / 5 {
-        pass(&db, 5 * MINUTE).await;
+        testkit::elapse(&db, 5 * MINUTE).await;
         requeued(&db).await;
         relay(&db).await;
     }
@@ -139,7 +139,7 @@ async fn pages_lead_past_every_unfinished_job_oldest_first_and_wake_each_lost_on
     for name in 0..5 {
         lost.push(job(&db, &name.to_string()).await.to_string());
         job(&db, &format!("waits {name}")).await;
-        pass(&db, 6 * MINUTE).await;
+        testkit::elapse(&db, 6 * MINUTE).await;
     }
     sqlx::query("update outbox set last_requeued_at = now() where job_id <> all ($1)")
         .bind(&lost)
@@ -183,7 +183,7 @@ mod long {
         for _ in 0..9 {
             let mut minutes = 0;
             while requeued(&db).await.is_empty() {
-                pass(&db, MINUTE).await;
+                testkit::elapse(&db, MINUTE).await;
                 minutes += 1;
             }
             relay(&db).await;
@@ -270,16 +270,16 @@ async fn message_in_a_long_backlog_is_sent_again_only_after_a_purge_and_then_wit
     let mut waiting = Vec::new();
     for number in 0..50 {
         waiting.push(job(&db, &format!("old {number}")).await);
-        pass(&db, Duration::from_millis(500)).await;
+        testkit::elapse(&db, Duration::from_millis(500)).await;
     }
     // The newest go first, since SQS keeps no order.
     for _ in 0..45 {
         put(&db, &waiting.pop().unwrap(), JobStatus::Succeeded, 0.0).await;
-        pass(&db, 4 * MINUTE).await;
+        testkit::elapse(&db, 4 * MINUTE).await;
         assert_eq!(requeued(&db).await, [""; 0]);
     }
 
-    pass(&db, 2 * MINUTE).await;
+    testkit::elapse(&db, 2 * MINUTE).await;
     job_in(&db, "sent after the purge", JobStatus::Succeeded).await;
 
     assert_eq!(requeued(&db).await.len(), 5);
@@ -290,7 +290,7 @@ async fn one_later_message_proves_no_loss_but_no_message_waits_beyond_the_longes
     let (waiting, first, second) =
         (job(&db, "waiting").await, job(&db, "first").await, job(&db, "second").await);
     for (done, expected) in [(first, vec![]), (second, vec![waiting.to_string()])] {
-        pass(&db, 190 * MINUTE).await;
+        testkit::elapse(&db, 190 * MINUTE).await;
         put(&db, &done, JobStatus::Succeeded, 0.0).await;
         job_in(&db, &format!("after {done}"), JobStatus::Succeeded).await;
 

@@ -12,7 +12,7 @@ use tailcar::repair::operator::redrive::{Redriven, redrive};
 use tailcar::{Identity, JobId};
 use testkit::transition::Transition;
 
-use crate::repair::fixtures::{job, job_in, message, order, pass, read, tie_to_window};
+use crate::repair::fixtures::{job, job_in, message, order, read, tie_to_window};
 
 fn by_filter(filter: Filter, limit: i64) -> Order {
     Order { selection: Selection::Filter { filter, limit }, ..order(&[]) }
@@ -176,7 +176,7 @@ async fn filter_takes_what_fits_longest_dead_first_up_to_the_limit(db: PgPool) {
     let mut dead = Vec::new();
     for name in ["a", "b", "c"] {
         dead.push(job_in(&db, name, JobStatus::Dead).await);
-        pass(&db, Duration::from_hours(1)).await;
+        testkit::elapse(&db, Duration::from_hours(1)).await;
     }
     job_in(&db, "alive", JobStatus::Retry).await;
     let dry = |filter, limit| Order { dry_run: true, ..by_filter(filter, limit) };
@@ -254,7 +254,7 @@ async fn filter_gets_past_stale_jobs(db: PgPool) {
         let mark = "update job_death set dead_reason = 'STALE' where job_id = $1";
         sqlx::query(mark).bind(stale.as_str()).execute(&db).await.unwrap();
     }
-    pass(&db, Duration::from_hours(1)).await;
+    testkit::elapse(&db, Duration::from_hours(1)).await;
     let wanted = job_in(&db, "wanted", JobStatus::Dead).await;
 
     assert_eq!(outcomes(&db, &by_filter(Filter::default(), 2)).await, [redriven(&wanted, 1)]);

@@ -21,7 +21,7 @@ async fn row_describes_its_worker_until_a_week_after_its_stop(db: PgPool) {
         .await,
         format!(r#"{} {} {{"calls": 7}} 00:00:01"#, std::process::id(), env!("CARGO_PKG_VERSION"))
     );
-    execute(&db, "update tailcar_worker set seen_at = now() - interval '8 days'").await;
+    testkit::elapse(&db, Duration::from_hours(8 * 24)).await;
     let next = Running::spawn(Service::quick().worker(&db));
     until_true(&db, "select bool_and(not has_stopped) from tailcar_worker").await;
     next.stop().await;

@@ -30,6 +30,7 @@ async fn worker(db: &PgPool, release: Release, destinations: &[&str]) -> Holds {
     holds
 }
 
+/// Unlike `testkit::elapse`, this keeps the time at which each release began, which the hosts also have in memory.
 async fn pass(db: &PgPool, time: &str) {
     let back = |column| format!("{column} = {column} - interval '{time}'");
     let [held, seen, contact, applied] = ["held_until", "seen_at", "contact_since", "applied_at"].map(back);
@@ -159,7 +160,7 @@ async fn stack_keeps_jobs_for_the_longer_retention_of_workers_until_it_runs_thei
         async || janitor::run(&db, &Retention::default(), TimeLeft::lasting(STACK_HOLDS)).await.unwrap().jobs;
     execute(&db, "select tailcar_enqueue_job('mail')").await;
     testkit::jobs::succeed_where(&db, "true").await;
-    execute(&db, "update job_success set finished_at = now() - interval '60 days'").await;
+    testkit::elapse(&db, Duration::from_hours(60 * 24)).await;
     worker(&db, ONE, &["mail"]).await.end(&db).await.unwrap();
     assert_eq!(clean_up().await, 0);
 

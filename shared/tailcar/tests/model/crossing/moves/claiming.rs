@@ -37,17 +37,10 @@ impl Attempt {
 
 /// Claims up to `most` due jobs as a worker does. This is the model's only call of `tailcar_exchange`.
 async fn exchange(db: &PgPool, most: i32) -> Vec<Attempt> {
-    // A job that the exchange has not claimed gets a statement of its own.
-    let exchange = "with fetched as materialized (
-                        select * from tailcar_exchange($1, '{}', '{}', '{}', '{}', '{}', $2, $3, true, null, 0)
-                    ), answered as (
-                        select * from fetched where answer = 'won'
-                         union all
-                        select claim.*
-                          from fetched, tailcar_claim_job($1, fetched.job_id, fetched.redrive_generation, $3, true) as claim
-                         where fetched.answer <> 'won'
-                    )
-                    select job_id, claimed_by as token, coalesce(checkpoint::integer, 0) as step from answered where answer = 'won'";
+    let exchange = r#"select job_id, claimed_by as token, coalesce(checkpoint::integer, 0) as step
+                        from tailcar_exchange($1, '{}', '{}', $2, $3, '{"granted": "takeover suspect culprit last_attempt memory"}',
+                                              null, 0)
+                       where answer = 'won'"#;
     sqlx::query_as(exchange).bind(SYNC).bind(most).bind(WAIT).fetch_all(db).await.unwrap()
 }
 

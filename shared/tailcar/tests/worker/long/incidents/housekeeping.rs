@@ -41,7 +41,7 @@ async fn quarantined_message_is_a_warning_for_as_long_as_the_advice_says(db: PgP
 
     let problem = expect_problem(&db, &["1 quarantined message", "clears 12 hours after"]).await;
 
-    execute(&db, "update quarantined_message set last_seen_at = last_seen_at - interval '12 h'").await;
+    testkit::elapse(&db, Duration::from_hours(12)).await;
     expect_cure(&db, "quarantine", &problem).await;
 }
 

@@ -71,7 +71,7 @@ async fn stored_schedule_of_an_undeclared_type_fails_until_a_worker_handles_it(d
 #[testkit::test(OwnSchema)]
 async fn stored_schedule_is_overdue_until_a_worker_starts(db: PgPool) {
     execute(&db, &format!("select tailcar_set_schedule('call', 'acme', '{}')", *YEARLY)).await;
-    execute(&db, "update tailcar_stored_schedule set due_at = now() - interval '6 min'").await;
+    testkit::elapse(&db, Duration::from_mins(6)).await;
 
     let problem = expect_problem(&db, &["\"acme\" of call has been overdue", "Start a worker"]).await;
 

@@ -48,7 +48,7 @@ async fn stopped_worker_is_missed_although_its_jobs_expire_before_they_are_late(
 
     let found = problems(&db).await;
     assert!(found[0].starts_with("no_worker: No worker runs calls, and a job expired "), "{found:?}");
-    execute(&db, "update job_death set finished_at = finished_at - interval '6 min'").await;
+    testkit::elapse(&db, Duration::from_mins(6)).await;
     expect_problem(&db, &["dead_jobs: ", "check their consumer"]).await;
 }
 
