@@ -87,8 +87,8 @@ impl Slot {
         self.message.as_ref()?.receipt_handle.clone()
     }
 
-    /// Keeps the message, if there is one, hidden from other workers while its job runs, by hiding it for another lease again and again. If that
-    /// fails, no harm is done: a worker that receives the message finds that the job is still claimed, and does not run it.
+    /// Keeps the message, if there is one, hidden from other workers while its job runs, a lease at a time. If that fails, no
+    /// harm is done: a worker that receives the message finds that the job is still claimed, and does not run it.
     ///
     /// It pauses while the worker cannot renew its leases. The renewal is also what tells a job that its connection is gone, so the
     /// job may be stuck, and only the message lets another worker take it over.

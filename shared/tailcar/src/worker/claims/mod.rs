@@ -2,7 +2,8 @@
 //!
 //! Each statement that claims gets an [`Offer`]. It claims the jobs that need no more, such as new jobs and retries. Of any other it
 //! returns the [`Needs`], and leaves the job free for other workers. In `alone`, a task then waits until it has those, and
-//! claims with a better offer. `suspects` keeps jobs that may crash the process apart, and `solo` counts the processes that run one job at a time.
+//! claims with a better offer. `suspects` keeps jobs that may crash the process apart, and `solo` counts the processes that run one
+//! job at a time.
 
 mod alone;
 pub mod offer;
