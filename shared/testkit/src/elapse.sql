@@ -10,6 +10,7 @@
 do $$
 declare
     elapsed constant interval := current_setting('testkit.elapsed');
+    seconds constant numeric := extract(epoch from elapsed);
     old_role constant text := current_setting('session_replication_role');
     old_timeout constant text := current_setting('lock_timeout');
     deadline constant timestamptz := clock_timestamp() + interval '30 s';
@@ -66,6 +67,17 @@ begin
     if to_regclass('tailcar_outbox.tailcar_group_bookmark') = any(used) or to_regclass('tailcar_outbox.tailcar_bookmark') = any(used) then
         update tailcar_outbox.tailcar_bookmark set taken_by = default, notes_seen = null;
         update tailcar_outbox.tailcar_group_bookmark set taken_by = default;
+    end if;
+    -- The preview of a copy or a deletion has the created_at of its jobs (see tailcar_job_version), and must still match them.
+    if to_regclass('tailcar_outbox.operator_action') = any(used) then
+        update tailcar_outbox.operator_action
+           set selection = jsonb_set(selection, '{version, 0}', to_jsonb((selection #>> '{version, 0}')::numeric - seconds))
+         where selection #>> '{version, 0}' is not null;
+        update tailcar_outbox.operator_action
+           set selection = jsonb_set(selection, '{versions}', (
+                   select jsonb_object_agg(key, jsonb_set(value, '{0}', to_jsonb((value ->> 0)::numeric - seconds)))
+                     from jsonb_each(selection -> 'versions')))
+         where selection -> 'versions' <> '{}';
     end if;
     perform set_config('session_replication_role', old_role, true);
 end
