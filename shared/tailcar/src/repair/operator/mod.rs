@@ -65,7 +65,10 @@ pub enum Error {
 /// and listens on every network interface by default.
 pub async fn answer(db: &PgPool, request: &Value) -> Result<Value, Error> {
     let is_dry_run = |Request { action, dry_run, .. }| {
-        dry_run == Some(true) && action != Action::Inspect && !action.is_about_destination()
+        dry_run == Some(true)
+            && action != Action::Inspect
+            && !action.is_about_destination()
+            && !action.needs_permission()
     };
     if is_watched() && !read(request).is_ok_and(is_dry_run) {
         return Err(BadRequest(ONLY_DRY_RUNS.to_owned()).into());
