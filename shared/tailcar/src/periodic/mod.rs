@@ -177,7 +177,7 @@ async fn enqueue_type(
     let (mut jobs, mut reached, mut skipped, mut outcome) = (Vec::new(), until, None, Ok(()));
     for periodic in schedules {
         let due = periodic.schedule.due(
-            progress.start_of(&periodic.schedule),
+            progress.start_of(&periodic.schedule, &expressions),
             progress.now,
             until,
             periodic.catching,
@@ -200,7 +200,7 @@ async fn enqueue_type(
     }
     let until = reached.max(progress.start());
     let offset_of = |Periodic { schedule, .. }: &Periodic| {
-        let reached = reached.max(progress.start_of(schedule));
+        let reached = reached.max(progress.start_of(schedule, &expressions));
         (schedule.as_str().to_owned(), wall_clock::offset_to_record(schedule, until, reached))
     };
     let offsets: Offsets = schedules.iter().map(offset_of).collect();

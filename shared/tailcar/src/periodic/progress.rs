@@ -62,17 +62,34 @@ impl Progress {
         resume_from(self.enqueued_until, self.now)
     }
 
-    /// Returns the time from which the jobs of `schedule` have to be enqueued. That is `start`, unless the rules of its time
-    /// zone have changed. A new or changed schedule does not catch up on an outage, and starts now after one.
-    pub(super) fn start_of(&self, schedule: &Schedule) -> DateTime<Utc> {
-        if self.expressions.iter().all(|text| text != schedule.as_str()) {
+    /// Returns the time from which the jobs of `schedule` have to be enqueued, given all that its type now `declared`. That is
+    /// `start`, unless its time zone or that zone's rules have changed. A schedule that is new or has changed otherwise does not
+    /// catch up on an outage, and starts now after one.
+    pub(super) fn start_of(&self, schedule: &Schedule, declared: &[&str]) -> DateTime<Utc> {
+        let utc_offset = if self.expressions.iter().any(|text| text == schedule.as_str()) {
+            self.recorded_offset(schedule)
+        } else if let Some(former) = self.in_former_zone(schedule, declared) {
+            self.recorded_offset(&former).or(Some(wall_clock::offset_at(&former, self.enqueued_until)))
+        } else {
             return if self.start() > self.now - HANDOVER { self.start() } else { self.now };
-        }
-        let utc_offset = match &self.utc_offsets {
-            Some(Json(offsets)) => offsets.get(schedule.as_str()).copied(),
-            None => wall_clock::unrecorded_offset(schedule, self.enqueued_until),
         };
         wall_clock::start(schedule, self.enqueued_until, utc_offset, self.now)
+    }
+
+    fn recorded_offset(&self, schedule: &Schedule) -> Option<i64> {
+        match &self.utc_offsets {
+            Some(Json(offsets)) => offsets.get(schedule.as_str()).copied(),
+            None => wall_clock::unrecorded_offset(schedule, self.enqueued_until),
+        }
+    }
+
+    /// Returns the schedule that `schedule` replaces, if only the zone differs. A daily job would otherwise run twice on the day of
+    /// the move, or not at all. A more frequent schedule just goes on, since it would stand still for hours.
+    fn in_former_zone(&self, schedule: &Schedule, declared: &[&str]) -> Option<Schedule> {
+        let removed = self.expressions.iter().filter(|text| !declared.contains(&text.as_str()));
+        removed
+            .filter_map(|text| text.parse::<Schedule>().ok())
+            .find(|former| former.fields() == schedule.fields() && former.is_due_at_most_daily())
     }
 
     /// Enqueues `jobs`, and records in the same statement that the type's schedules are enqueued up to `until`. Returns how many

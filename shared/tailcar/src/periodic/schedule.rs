@@ -90,6 +90,16 @@ impl Schedule {
         self.zone
     }
 
+    /// Returns the expression without its time zone.
+    pub(super) fn fields(&self) -> &str {
+        self.text.split_once(' ').map_or("", |(_, fields)| fields)
+    }
+
+    pub(super) fn is_due_at_most_daily(&self) -> bool {
+        // The last three fields are those of the date.
+        self.fields().rsplit(' ').skip(3).all(|field| field.parse::<u8>().is_ok())
+    }
+
     pub(super) fn is_due_in_every_hour(&self) -> bool {
         (0..24).all(|hour| matches!(self.cron.pattern.hour_match(hour), Ok(true)))
     }

@@ -64,7 +64,7 @@ pub(super) fn unrecorded_offset(schedule: &Schedule, enqueued_until: DateTime<Ut
     Some(rules.to_offset(timestamp(enqueued_until.timestamp())).seconds().into())
 }
 
-fn offset_at(schedule: &Schedule, time: DateTime<Utc>) -> i64 {
+pub(super) fn offset_at(schedule: &Schedule, time: DateTime<Utc>) -> i64 {
     time.with_timezone(&schedule.zone()).offset().fix().local_minus_utc().into()
 }
 

@@ -112,6 +112,22 @@ async fn declared_tick_gets_a_job_if_the_former_rules_were_late_and_none_if_they
     }
 }
 
+#[testkit::test(OwnSchema)]
+async fn daily_schedule_that_moves_to_another_zone_ticks_once_on_that_day(db: PgPool) {
+    // Sydney is ahead of Tokyo, so its tick has run. Shanghai is behind, so its tick has not.
+    for (minutes, former_zone, expected) in [(30, "Australia/Sydney", 0), (-30, "Asia/Shanghai", 1)] {
+        let cron = daily_in_tokyo(minutes);
+        execute(&db, "delete from tailcar_schedule").await;
+        run_declared(&db, &format!("CRON_TZ={former_zone} {cron}"), NOW).await;
+
+        for ahead in [NOW, NOW, NEXT_TICK] {
+            run_declared(&db, &format!("CRON_TZ=Asia/Tokyo {cron}"), ahead).await;
+
+            assert_eq!(whole(&db, "select count(*) from job").await, expected, "from {former_zone}");
+        }
+    }
+}
+
 /// Both rows were last advanced between the legal time of a tick and the time that the rules of 0.2 gave it.
 #[testkit::test(OwnSchema)]
 async fn progress_that_0_2_stored_goes_on_from_its_wall_clock_time(db: PgPool) {
