@@ -18,6 +18,7 @@ const DESTINATIONS: [&str; 5] = ["free", "pairs", "ordered", "latest", "rated"];
 pub const ORDERED: usize = 2;
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Plan {
     /// Whether a service has enqueued the job itself, and not as a part.
     pub is_root: bool,
