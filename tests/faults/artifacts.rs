@@ -201,7 +201,7 @@ async fn sweeper_dies(servers: &Servers, passed: Passed) -> Result<Finding> {
         swept.whole(&mut finding).await?;
     }
     finding.expect("deaths", deaths, i64::try_from(passages.len())?);
-    passed.borrow_mut().extend(passages);
+    passed.borrow_mut().struck.extend(passages);
     swept.world.end().await?;
     Ok(finding)
 }
@@ -238,7 +238,7 @@ async fn janitor_dies(servers: &Servers, passed: Passed) -> Result<Finding> {
     finding.expect("deaths", deaths, i64::try_from(passages.len())?);
     let unfinished = swept.world.count("select count(*) from jobs where finished_at is null").await?;
     finding.expect("unfinished_kept", unfinished, i64::try_from(passages.len())? + 1);
-    passed.borrow_mut().extend(passages);
+    passed.borrow_mut().struck.extend(passages);
     swept.world.end().await?;
     Ok(finding)
 }

@@ -30,6 +30,7 @@ use std::time::Duration;
 use system_tests::servers::Servers;
 use system_tests::{Result, settings};
 
+use points::Scope;
 use report::Finding;
 
 #[derive(Clone, Copy)]
@@ -72,11 +73,19 @@ async fn main() -> Result<()> {
         .collect();
     let scenarios = select(scenarios, &chosen)?;
     eprintln!("seed {seed}: {} scenarios", scenarios.len());
+    let names: Vec<_> = scenarios.iter().map(|(name, _)| *name).collect();
     let mut findings = run::all(scenarios).await;
     if chosen.is_empty() {
-        findings.push(points::left_out(&passed)?.named("points: every one was passed", Duration::ZERO));
+        findings.push(
+            points::left_out(&passed, Scope::All)?.named("points: every one was passed", Duration::ZERO),
+        );
+    } else if points::includes_all_consumers(&names) {
+        let finding = points::left_out(&passed, Scope::Consumers)?;
+        findings.push(finding.named("points: every one of a consumer was passed", Duration::ZERO));
     } else {
-        eprintln!("skipped: the check that every point was passed, which needs all scenarios");
+        eprintln!(
+            "skipped: the check that every point was passed, which needs all scenarios or all consumers"
+        );
     }
 
     eprintln!("{}", report::table(&findings));

@@ -2,9 +2,11 @@
 //! the result.
 //!
 //! The points are not listed: runs without a fault record which ones the component passes, and those that it passes
-//! in each run are tested N times. A point in the source that no component passes in each run is a violation too.
+//! in each run are tested N times. [`coverage`] says which points must have been reached in the end.
 
 mod case;
+mod coverage;
+mod excuses;
 mod subjects;
 
 use std::cell::RefCell;
@@ -12,17 +14,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use fastrand::Rng;
+use system_tests::Result;
 use system_tests::functions::Functions;
 use system_tests::servers::{RECEIVES_MAX, Servers};
-use system_tests::{Result, points};
 
 use crate::report::Finding;
 use crate::{Extent, Scenario};
 use case::Case;
+pub use coverage::{Coverage, Scope, left_out};
 use subjects::{Blow, Subjects};
 
-/// The points that any case has passed so far.
-pub type Passed = Rc<RefCell<BTreeSet<String>>>;
+/// What all cases have reached so far.
+pub type Passed = Rc<RefCell<Coverage>>;
 
 /// How many runs without a fault must pass a point. With `POINTS_N=0` there is only one such run.
 const WATCHES: u32 = 3;
@@ -30,83 +33,14 @@ const WATCHES: u32 = 3;
 /// How often a fault is tried if the component does not reach its point.
 const TRIES: u32 = 3;
 
-/// Points that no case passes, with the reason.
-const NOT_PASSED: [(&str, &str); 53] = [
-    ("poller::long_poll.", "only reads"),
-    ("filter::unsent_events.", "only reads"),
-    ("filter::waiting_parents.", "only reads"),
-    ("released::groups.", "only reads"),
-    ("parents::about_", "only reads, for a preview"),
-    ("source::", "only reads: no lock is held and nothing has changed while a source is fetched"),
-    ("collect::limit_lock_wait.", "only a setting, in a transaction that is struck just before and after it"),
-    ("gauges::", "the monitor only reads"),
-    ("window::newest_windows.", "the monitor only reads"),
-    ("backend::", "only reads"),
-    ("session::restore.", "only changes settings of a worker's session, after its job has committed"),
-    ("open_transactions::", "only reads, and only while an old snapshot makes rescans slow"),
-    ("watchdog::", "only reads, on a connection of its own"),
-    (
-        "exchange::commit.",
-        "only where the default is above read committed; it leaves what the exchange before it does",
-    ),
-    (
-        "history::",
-        "reads, moves the end of a lease that has ended, or improves the error of a job that is dead",
-    ),
-    ("job_types::write.", "one statement of the migrator, repeated by its next call"),
-    ("lookup::", "only reads"),
-    ("parts::", "only reads"),
-    ("inspect::job.", "only reads"),
-    ("pipeline::", "only reads"),
-    ("pages::", "only reads"),
-    ("news::reread::", "one transaction, repeated at each start of a watch list"),
-    (
-        "explanation::gather::former_names.",
-        "only reads, in a transaction that is struck just before and after it",
-    ),
-    ("explain::closes::last_before.", "only reads, and only after a halt in trading"),
-    ("janitor::stored_retention.", "only reads, before a worker's janitor begins"),
-    ("limits::write.", "one statement of the migrator, repeated by its next call"),
-    ("local::missed_news::", "only reads, and only in a watch list"),
-    ("local::unsent_events.", "only reads, and only in a local run"),
-    ("select::previewed.", "only reads, and what it reads never changes"),
-    ("select::dismissed.", "only reads"),
-    ("hazards::", "only reads, before a redrive"),
-    ("unrepeatable::jobs.", "only reads"),
-    ("permission::is_owner.", "only reads"),
-    ("unclaimed::sort.", "only reads, while nothing is claimed"),
-    ("claim::refuse.", "one statement that leaves its job unclaimed, and only without a handler"),
-    ("floor::", "only reads, and only while an old snapshot makes rescans slow"),
-    ("claim::standing.", "only reads, between a claim and the start of a handler"),
-    ("start_failure::record.", "the last statement of a process that could not start"),
-    ("receive::record_", "one statement that touches no job, repeated after the next poll or failure"),
-    ("sqs::queue_depth.", "the monitor only reads"),
-    (
-        "model::rows::",
-        "no model is configured there; each statement is one transaction, and the pipeline's own tests end between them",
-    ),
-    ("model::c", "the calls at a chat server and through Converse, and no model is configured there"),
-    (
-        "explain::choice::",
-        "no model is configured there; the pipeline's own test of order kills these jobs before they commit",
-    ),
-    ("explain::revise::moved.", "only reads, and only with a model"),
-    ("price::night::", "only reads, in a transaction that is struck just before and after it"),
-    ("price::session::lock_dates.", "only takes a lock, and only for extended hours"),
-    ("explain::notify::told_in_the_night.", "only reads, and only with extended hours"),
-    ("sfn::", "Temporal stands for it there; the base's own tests end between its calls"),
-    ("secretsmanager::", "a test server has no secret; nothing is held while one is read"),
-    ("sts::", "only explains a token that a database has refused, and a test server takes none"),
-    ("smoke::", "requests of a person who tries a stack with jobs that have no effect"),
-    (
-        "runner::",
-        "one statement that touches no job, repeated at each start of a migrator, a worker or a local run",
-    ),
-    (
-        "roles::",
-        "single statements of the migrator, repeated by its next call, and a worker's look at its own",
-    ),
-];
+/// Whether the scenarios with these `names` include every case of a consumer.
+pub fn includes_all_consumers(names: &[&str]) -> bool {
+    Case::ALL
+        .into_iter()
+        .map(Case::name)
+        .filter(|name| name.contains("consumer"))
+        .all(|name| names.contains(&name))
+}
 
 pub fn all<'a>(servers: &'a Servers, extent: Extent, passed: &Passed) -> Vec<(&'static str, Scenario<'a>)> {
     Case::ALL
@@ -135,12 +69,12 @@ async fn strike_all(servers: &Servers, case: Case, extent: Extent, passed: Passe
     }
     passages.retain(|passage| case.strikes(passage));
 
-    let (mut landed, mut bypassed) = (0, 0);
+    let (mut landed, mut bypassed) = (0, BTreeSet::new());
     for Aimed { name, passage, blow } in blows(case, &passages, extent) {
         match strike(&mut subjects, &mut functions, &passage, &blow).await {
             Ok(Struck::Landed) => landed += 1,
             Ok(Struck::Missed) => finding.violate(format!("{name}: the fault did not happen")),
-            Ok(Struck::Bypassed) => bypassed += i64::from(passages.remove(&passage)),
+            Ok(Struck::Bypassed) => drop(bypassed.insert(passage)),
             Err(error) => finding.violate(format!("{name}: {error}")),
         }
         finding.violate_all(subjects.broken().await?.into_iter().map(|broken| format!("{name}: {broken}")));
@@ -148,11 +82,13 @@ async fn strike_all(servers: &Servers, case: Case, extent: Extent, passed: Passe
     if landed == 0 {
         finding.violate("no fault has happened");
     }
+    passages.retain(|passage| !bypassed.contains(passage));
     finding.note("passages", i64::try_from(passages.len())?);
-    finding.note("bypassed", bypassed);
+    finding.note("bypassed", i64::try_from(bypassed.len())?);
     finding.note("blows", landed);
     finding.expect("bad_answers", i64::try_from(functions.counts().bad_answers)?, 0);
-    passed.borrow_mut().extend(passages);
+    passed.borrow_mut().struck.extend(passages);
+    passed.borrow_mut().bypassed.extend(bypassed);
     drop((functions, subjects));
     world.end().await?;
     Ok(finding)
@@ -245,28 +181,4 @@ async fn discover(subjects: &mut Subjects<'_>, functions: &mut Functions<'_>) ->
 /// The passages of the latest run. One that has passed no point leaves no file.
 fn noted(subjects: &Subjects<'_>) -> BTreeSet<String> {
     std::fs::read_to_string(subjects.notes()).unwrap_or_default().lines().map(str::to_owned).collect()
-}
-
-/// Compares the points that were passed with those in the source.
-pub fn left_out(passed: &Passed) -> Result<Finding> {
-    let mut finding = Finding::default();
-    let all = points::passages()?;
-    let passed = passed.borrow();
-    finding.note("in_source", i64::try_from(all.len())?);
-    finding.note("passed", i64::try_from(passed.len())?);
-    for (point, _) in NOT_PASSED {
-        if !all.iter().any(|name| name.starts_with(point)) {
-            finding.violate(format!("{point} is listed in NOT_PASSED but is not in the source"));
-        }
-        if passed.iter().any(|name| name.starts_with(point)) {
-            finding.violate(format!("{point} is listed in NOT_PASSED but was passed"));
-        }
-    }
-    let excused = |name: &str| NOT_PASSED.iter().any(|(point, _)| name.starts_with(point));
-    let left_out: Vec<_> =
-        all.iter().filter(|name| !passed.contains(*name) && !excused(name)).cloned().collect();
-    if !left_out.is_empty() {
-        finding.violate(format!("never passed, or only by chance: {}", left_out.join(", ")));
-    }
-    Ok(finding)
 }

@@ -138,7 +138,7 @@ async fn strike_all(servers: &Servers, source: Source, extent: Extent, passed: P
             finding.expect(name, count, 0);
         }
     }
-    passed.borrow_mut().extend(passages);
+    passed.borrow_mut().struck.extend(passages);
     world.end().await?;
     Ok(finding)
 }

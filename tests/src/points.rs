@@ -8,12 +8,13 @@ use crate::Result;
 use crate::components::workspace;
 
 /// Folders that may contain fault points.
-const ROOTS: [&str; 3] = ["shared/tailcar", "shared/intraday", "functions"];
+pub const ROOTS: [&str; 3] = ["shared/tailcar/src", "shared/intraday/src", "functions/src"];
 
-/// Both passages of each point, `….before` and `….after`.
-pub fn passages() -> Result<BTreeSet<String>> {
+/// Both passages of each point in these `folders` of the workspace, `….before` and `….after`.
+pub fn passages(folders: &[&str]) -> Result<BTreeSet<String>> {
     let mut passages = BTreeSet::new();
-    for file in sources()? {
+    let is_wanted = |file: &PathBuf| folders.iter().any(|folder| file.starts_with(workspace().join(folder)));
+    for file in sources()?.into_iter().filter(is_wanted) {
         let text = code(&std::fs::read_to_string(&file)?);
         for name in arguments(&text, ".fault_point(\"") {
             passages.insert(format!("{name}.before"));
@@ -107,7 +108,7 @@ fn code(text: &str) -> String {
 pub fn sources() -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for root in ROOTS {
-        walk(&workspace().join(root).join("src"), &mut found)?;
+        walk(&workspace().join(root), &mut found)?;
     }
     found.retain(|file| !file.starts_with(workspace().join("shared/tailcar/src/fault")));
     found.sort();
