@@ -65,7 +65,8 @@ class Imports(Service):
         self._schedule("edited", "Asia/Tokyo")
         clock.elapse(self.server, "1 hour")
         self._schedule("edited", "Europe/Berlin")
-        self.rows(f"""select tailcar_add_parts(tailcar_job_id('summary', '{{"key": "import"}}'), '{json.dumps([file("added")])}')""")
+        added = json.dumps([file("added")])
+        self.rows(f"""select tailcar_add_parts(tailcar_job_id('summary', '{{"key": "import"}}'), '{added}')""")
 
     def states(self) -> dict[str, str]:
         return dict(self.rows(STATES))

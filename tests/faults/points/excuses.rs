@@ -80,8 +80,8 @@ pub const NOT_PASSED: &[Excuse] = &[
         points: "exchange::commit",
     },
     Excuse {
-        reason: "reads, moves the end of a lease that has ended, or improves the error of a job that is dead",
-        points: "history::blame history::read",
+        reason: "one statement that leaves a claim or nothing, as the exchange does, which is struck",
+        points: "claims::offered search::claim_first",
     },
     Excuse {
         reason: "one statement of the migrator, repeated by its next call",
