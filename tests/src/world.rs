@@ -203,38 +203,13 @@ impl World {
     /// Moves all times in this world back by `by`. Ends sessions that are idle in a transaction, as the
     /// server's own limit does after 30 s.
     pub async fn time_passes(&self, by: Duration) -> Result<()> {
-        const DEADLOCK: &str = "40P01";
         sqlx::query(
             "select pg_terminate_backend(pid) from pg_stat_activity \
              where datname = current_database() and state like 'idle in transaction%' and pid <> pg_backend_pid()",
         )
         .execute(&self.db)
         .await?;
-        // A frozen relay's last statement may still be admitting jobs, and locks them in another order.
-        match self.move_times_back(by).await {
-            Err(sqlx::Error::Database(error)) if error.code().as_deref() == Some(DEADLOCK) => {
-                Ok(self.move_times_back(by).await?)
-            }
-            moved => Ok(moved?),
-        }
-    }
-
-    async fn move_times_back(&self, by: Duration) -> sqlx::Result<()> {
-        sqlx::query(
-            "with passed as (select make_interval(secs => $1) as time), \
-             jobs as (update outbox set next_attempt_at = next_attempt_at - time, lease_until = lease_until - time, \
-                             last_requeued_at = last_requeued_at - time, \
-                             send_at = send_at - time, sent_at = sent_at - time from passed), \
-             events as (update integration_event set next_attempt_at = next_attempt_at - time, published_at = published_at - time \
-                          from passed where status <> 'DEAD'), \
-             duty as (update tailcar_wake_up set lease_until = lease_until - time from passed) \
-             update lane set lease_until = lease_until - time, retry_at = retry_at - time, \
-                             paused_at = paused_at - time, paused_until = paused_until - time from passed",
-        )
-        .bind(by.as_secs_f64())
-        .execute(&self.db)
-        .await?;
-        Ok(())
+        Ok(testkit::try_elapse(&self.db, by).await?)
     }
 
     /// Returns the single number that `query` selects.

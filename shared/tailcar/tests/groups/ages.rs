@@ -56,14 +56,11 @@ impl Outbox {
         self.pass(2).await;
     }
 
-    /// Lets time pass for claims, failures and steps too, and then does what a relay does.
+    /// Lets time pass for the tokens of claims too, which stay leased, and then does what a relay does.
     async fn pass(&self, minutes: u32) {
         self.elapse(minutes).await;
-        let earlier = format!("- interval '{minutes} min'");
         self.execute(&format!(
-            "update job_failure set failed_at = failed_at {earlier};
-             update job_step set stepped_at = stepped_at {earlier};
-             update outbox
+            "update outbox
                 set claimed_by = overlay(replace(claimed_by::text, '-', '')
                                          placing lpad(to_hex(tailcar_claimed_ms(claimed_by) - {minutes} * 60000), 12, '0') from 1)::uuid,
                     lease_until = now() + interval '1 hour'

@@ -238,34 +238,7 @@ impl Outbox {
     }
 
     pub async fn elapse(&self, minutes: u32) {
-        let earlier = |table, columns: &str| {
-            let each =
-                columns.split(' ').map(|column| format!("{column} = {column} - interval '{minutes} min'"));
-            format!("update {table} set {};", each.collect::<Vec<_>>().join(", "))
-        };
-        let updates = [
-            earlier("outbox", "next_attempt_at enqueued_at lease_until last_requeued_at send_at sent_at unrunnable_since"),
-            earlier("job_success", "enqueued_at finished_at sent_at"),
-            earlier("job_death", "enqueued_at finished_at dismissed_at sent_at"),
-            earlier("lane", "paused_at paused_until"),
-            earlier("tailcar_turn", "enqueued_at wake_at admitted_at counted_at group_counted_at"),
-            earlier("tailcar_group_note", "noted_at counted_at group_counted_at wake_at"),
-            earlier("tailcar_bookmark", "wakes_from looks_from counts_from events_from unstarted_from"),
-            earlier("tailcar_group_bookmark", "timed_from"),
-            // An edited bookmark counts again only with a new `taken_by`. The notes of the former one may be unread.
-            "update tailcar_bookmark set taken_by = default, notes_seen = null;
-             update tailcar_group_bookmark set taken_by = default;"
-                .to_owned(),
-            earlier("tailcar_group_look", "look_at"),
-            // One by one, the new time of a row could be the old one of another.
-            format!(
-                "with old as (delete from tailcar_admission returning *)
-                 insert into tailcar_admission select destination, group_name, admitted_at - interval '{minutes} min', jobs
-                   from (select * from old order by admitted_at) as ordered"
-            ),
-        ];
-        // No trigger fires.
-        self.execute(&format!("set local session_replication_role = replica; {}", updates.concat())).await;
+        testkit::elapse(&self.db, Duration::from_mins(minutes.into())).await;
     }
 
     pub async fn execute(&self, statements: &str) {
