@@ -3,7 +3,7 @@
 import socket
 import sys
 from contextlib import closing, suppress
-from datetime import timedelta
+from datetime import datetime, timedelta, timezone
 from itertools import product
 from pathlib import Path
 
@@ -153,6 +153,28 @@ def test_each_failure_means_what_the_file_says(outbox, driver, kind, subtests):
     pipeline = misbehaving(outbox.url, driver, kind)
 
     try_each_case(outbox, kind, subtests, lambda job_id: (outbox.send(job_id), outbox.deliver(pipeline, job_id)))
+
+
+@pytest.mark.parametrize(
+    "invalid",
+    [
+        *({"key": key} for key in ("", "\0", "\ud800", 1)),
+        *({"group": group} for group in ("", "\0", "\ud800", 1, "g" * 300)),
+        {"run_at": datetime(2030, 1, 1, tzinfo=timezone.utc).replace(tzinfo=None)},
+        {"size": -1},
+        {"dead_parts": "count"},
+        {"dead_parts": "skip"},
+    ],
+)
+def test_follow_up_job_that_the_library_refuses_kills_its_handler_s_job_as_the_database_would(outbox, invalid):
+    pipeline = tailcar.Pipeline()
+    pipeline.external(WORK)(lambda _: WORK.job(Work("next"), **invalid))
+    job_id = WORK.enqueue(outbox.db, Work("first")).id
+
+    outbox.send(job_id)
+    outbox.deliver(pipeline, job_id)
+
+    assert (outbox.job(job_id).dead_reason, outbox.job(job_id).attempt_count) == ("BAD_PAYLOAD", 1)
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,9 @@ UNDEFINED_SETTING = "42704"
 UNDEFINED_SCHEMA = "3F000"
 CLAIM_LOST = "TC001"
 UNIQUE_VIOLATION, INVALID_PARAMETER = "23505", "22023"
+# This attribute is set on a built-in error, or a driver's, that says that a job or an event can never be written. Its value is the
+# reason with which a handler's job then dies.
+REFUSED = "_tailcar_refused"
 
 
 class Error(Exception):
@@ -151,3 +154,9 @@ def _is_ours(error: Exception) -> bool:
 def lost_rows(how: str) -> Permanent:
     # A retry would lose the rows again, and repeat the handler's other effects.
     return Permanent("UNCOMMITTED", f"{how}, so its changes were lost: call commit() first, or rollback() to discard them")
+
+
+def refused(error: Exception, reason: str = "BAD_PAYLOAD") -> Exception:
+    """Marks `error` as one that no retry can cure, and returns it."""
+    setattr(error, REFUSED, reason)
+    return error

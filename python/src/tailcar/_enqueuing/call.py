@@ -16,6 +16,8 @@ from .wake import wake, wake_async
 T = TypeVar("T")
 
 PARAMETER = re.compile(r":(\w+)")
+# PostgreSQL's text holds neither a NUL nor a lone surrogate.
+UNSTORABLE = re.compile("[\0\ud800-\udfff]")
 
 
 @dataclass(frozen=True)

@@ -1,18 +1,15 @@
 """Publishes integration events, which are messages for the queues of other services, in the caller's transaction."""
 
 import json
-import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
+from .._errors import refused
 from . import trace as _trace
-from .call import Call
+from .call import UNSTORABLE, Call
 
 PUBLISH = "select tailcar_outbox.tailcar_publish(:queue, :body, cast(cast(:attributes as text) as json), :ordering_key, :id)"
 PUBLISH_TRACED = f"{PUBLISH} from set_config('tailcar.trace_header', :trace, true)"
-# This attribute is set on the error of an event that contains a NUL or a lone surrogate. Each driver raises a different class for
-# such text, so `_running.failure` looks for the attribute to tell that a retry cannot help.
-UNSENDABLE = "_tailcar_unsendable"
 
 
 def publish(
@@ -61,6 +58,7 @@ def _publishing(
         yield Call(sql, parameters, lambda row: row[0])
     except Exception as error:
         texts = (queue, body, ordering_key, id, *(text for pair in dict(attributes or {}).items() for text in pair))
-        if any(re.search("[\0\ud800-\udfff]", str(text)) for text in texts):
-            setattr(error, UNSENDABLE, True)
+        # Each driver raises a different class for such text.
+        if any(UNSTORABLE.search(str(text)) for text in texts):
+            refused(error, "BAD_EVENT")
         raise

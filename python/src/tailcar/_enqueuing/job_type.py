@@ -9,9 +9,10 @@ from zoneinfo import ZoneInfo
 
 from typing_extensions import TypeVar
 
+from .._errors import refused
 from .._guards import watch_sessions
 from . import trace as _trace
-from .call import Call
+from .call import UNSTORABLE, Call
 from .parts import enqueuing_one
 from .payload import Codec
 from .plan import Plan, follow, follow_async
@@ -154,11 +155,11 @@ class JobType(Generic[P, R, C]):
         `size` is how much a part adds to its parent's progress. The other arguments are those of `enqueue`.
         """
         if dead_parts not in get_args(DeadParts):
-            raise ValueError(f"dead_parts must be 'hold' or 'count', not {dead_parts!r}")
+            raise refused(ValueError(f"dead_parts must be 'hold' or 'count', not {dead_parts!r}"))
         if dead_parts == "count" and parts is None:
-            raise ValueError("dead_parts applies only to a job with parts")
+            raise refused(ValueError("dead_parts applies only to a job with parts"))
         if type(size) is not int or not 1 <= size <= SIZE_MAX:
-            raise ValueError(f"size must be an integer between 1 and {SIZE_MAX}, not {size!r}")
+            raise refused(ValueError(f"size must be an integer between 1 and {SIZE_MAX}, not {size!r}"))
         text, unset_fields = self._codec.encode(payload)
         return JobRequest(
             self.name,
@@ -317,7 +318,7 @@ def whole_seconds(name: str, duration: timedelta) -> int:
 
 def _aware(time: datetime) -> datetime:
     if not isinstance(time, datetime) or time.utcoffset() is None:
-        raise ValueError(f"run_at must be a timezone-aware datetime, not {time!r}")
+        raise refused(ValueError(f"run_at must be a timezone-aware datetime, not {time!r}"))
     return time
 
 
@@ -325,21 +326,21 @@ def _text(key: str) -> str:
     # If the key were not a string, PostgreSQL would find no SQL function with matching argument types, and the caller would get a
     # misleading `SchemaTooOld`.
     if not isinstance(key, str):
-        raise TypeError(f"key must be a string, not {key!r}")
-    if "\0" in key:
-        raise ValueError("key must not contain a NUL character")
+        raise refused(TypeError(f"key must be a string, not {key!r}"))
+    if UNSTORABLE.search(key):
+        raise refused(ValueError("key must not contain a NUL character or a lone surrogate"))
     return key
 
 
 def _new_key(key: str) -> str:
     if key == "":
-        raise ValueError("key is empty: pass a key that identifies the work, or None")
+        raise refused(ValueError("key is empty: pass a key that identifies the work, or None"))
     return _text(key)
 
 
 def group_name(group: str) -> str:
     if not isinstance(group, str):
-        raise TypeError(f"group must be a string, not {group!r}")
-    if not 1 <= len(group) <= GROUP_MAX or "\0" in group:
-        raise ValueError(f"a group name must be 1 to {GROUP_MAX} characters long and must not contain NUL")
+        raise refused(TypeError(f"group must be a string, not {group!r}"))
+    if not 1 <= len(group) <= GROUP_MAX or UNSTORABLE.search(group):
+        raise refused(ValueError(f"a group name must be 1 to {GROUP_MAX} characters long, without NUL or a lone surrogate"))
     return group

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Literal
 
-from .._enqueuing.events import UNSENDABLE
 from .._errors import (
+    REFUSED,
     UNIQUE_VIOLATION,
     Blocked,
     Busy,
@@ -162,8 +162,8 @@ def explain(error: BaseException) -> str:
 
 def _refusal(error: BaseException) -> str | None:
     """Returns the reason for which the job must die, if `error` says that an event or job from its handler was refused."""
-    if hasattr(error, UNSENDABLE):
-        return "BAD_EVENT"
+    if reason := getattr(error, REFUSED, None):
+        return str(reason)
     refusal = REFUSAL.fullmatch(_diagnostic(error, "constraint_name", "constraint_name"))
     return refusal[1].upper() if refusal else None
 
