@@ -141,3 +141,24 @@ async fn transaction_that_locks_tables_in_another_order_commits_beside_an_upgrad
     enqueue(&db).await.unwrap();
     assert_eq!(whole(&db, "select count(*) from tailcar_outbox.job where job_type = 'ping'").await, 2);
 }
+
+/// One view reads both the jobs and the events, so a migrator that waited for it would keep the jobs locked meanwhile.
+#[testkit::test(OwnSchema)]
+async fn transaction_that_publishes_and_then_enqueues_commits_beside_an_upgrade(db: PgPool) {
+    let other_triggers = "do $$ begin
+        execute format('create or replace function tailcar_outbox.tailcar_revision() returns jsonb return %L::jsonb',
+                       tailcar_outbox.tailcar_revision() || jsonb_build_object('triggers_digest', 'other'));
+    end $$";
+    execute(&db, other_triggers).await;
+    let mut service = db.begin_with("begin; select tailcar_publish('audit', 'hello')").await.unwrap();
+    let write = async {
+        session(&db, "wait_event = 'relation'").await;
+        sqlx::raw_sql("select tailcar_enqueue_job('ping')").execute(&mut *service).await.unwrap();
+        service.commit().await.unwrap();
+    };
+
+    let (migrated, ()) = tokio::join!(migrate(&db), write);
+
+    migrated.unwrap();
+    assert_eq!(whole(&db, "select count(*) from job").await, 1);
+}
