@@ -27,7 +27,9 @@ def test_documented_commands_take_their_documented_flags():
 
     assert len(commands) > 10 and len(flags) > 10
     assert {name for name in commands - helps.keys() if f"tailcar {name}" not in CHANGELOG} == set()
-    assert flags - set(re.findall(r"--[a-z-]+", "".join([*helps.values(), CHANGELOG]))) == set()
+    # The page also has the flags that only `manage.py tailcar` takes.
+    django = (PROJECT / "python/src/tailcar/_django/command.py").read_text()
+    assert flags - set(re.findall(r"--[a-z-]+", "".join([*helps.values(), django, CHANGELOG]))) == set()
 
 
 def test_documented_variables_parameters_routes_fields_and_metrics_are_still_documented():

@@ -8,7 +8,7 @@ from collections import defaultdict
 import pytest
 
 from e2e.support.programs import until
-from e2e.support.release import FIRST, LAST
+from e2e.support.release import FIRST, LAST, RELEASES, Release
 from tools.stack import sql
 from tools.stack.rehearsal import session
 from tools.stack.servers import DATABASE
@@ -95,7 +95,7 @@ def test_market_finishes_its_jobs_and_events(servers, release):
     session.put_bars(stack.now, 40)
     Backlog(stack, range(40)).repeat()
     deliver_old_messages(stack, sent)
-    renewed = {"bar_coverage", "source_status", "tailcar_limit", "tailcar_host"}
+    renewed = {"bar_coverage", "source_status", "tailcar_limit", "tailcar_host", "tailcar_hold"}
     assert snapshot.differences(before, snapshot.rows(server), renewed) == set()
 
 
@@ -115,7 +115,9 @@ def test_pipeline_in_lambda_finishes_its_jobs_and_events(servers, release):
     repair_and_work(stack, after="1 day")
     assert stack.states() == finished
 
-    assert {stack.write("enqueue", key) for key in ledger.KEYS.values()} == {"false"}
+    # From 0.2 on, a key conflicts if its job was cancelled or has another time.
+    conflicting = {"cancelled", "scheduled"} if release in RELEASES[RELEASES.index(Release("d93f44a0")) :] else set()
+    assert {stack.write("enqueue", key) for name, key in ledger.KEYS.items() if name not in conflicting} == {"false"}
     stack.write("publish", ledger.KEYS["unsent"])
     deliver_old_messages(stack, sent)
     stack.work()
