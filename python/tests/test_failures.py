@@ -148,6 +148,7 @@ def try_each_case(outbox, kind, subtests, deliver):
                 assert "cause" not in case or job.last_ending == case["cause"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["transaction", "external"])
 def test_each_failure_means_what_the_file_says(outbox, driver, kind, subtests):
     pipeline = misbehaving(outbox.url, driver, kind)
@@ -177,6 +178,7 @@ def test_follow_up_job_that_the_library_refuses_kills_its_handler_s_job_as_the_d
     assert (outbox.job(job_id).dead_reason, outbox.job(job_id).attempt_count) == ("BAD_PAYLOAD", 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "kind", "threads"), [("sqlalchemy", "transaction", 1), ("django", "external", 1), ("django", "external", 4)]
 )

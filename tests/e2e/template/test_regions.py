@@ -3,6 +3,8 @@
 import re
 import unittest
 
+import pytest
+
 from tools.stack import template
 from tools.stack.paths import PROJECT
 
@@ -23,6 +25,7 @@ class Regions(unittest.TestCase):
         self.assertGreaterEqual(len(invoking), 2)
         self.assertEqual([each["Condition"] for each in invoking], [by_url] * len(properties("AWS::Lambda::Url")))
 
+    @pytest.mark.slow
     @market_only
     def test_sam_accepts_the_template_and_the_linter_its_translation_for_each_region(self):
         template.check()
