@@ -134,8 +134,8 @@ check-quick: ## Run the checks that need no build: formatting, Python lints, and
 	$(E2E)/manual --quiet --only=test_reference
 
 .PHONY: test-medium
-test-medium: ## Run the Rust tests marked as medium, which take more than a second each
-	$(LARGE_PAGES) $(TOOL) test --doc -- ::medium
+test-medium: ## Run the Rust tests marked as medium, which take more than a second each (ONLY=model for the model tests)
+	$(LARGE_PAGES) $(TOOL) test --doc -- $(ONLY)::medium
 
 .PHONY: test-guarantees
 test-guarantees: ## Run the tests that docs/guarantees.md links to (Linux; ONLY="some of e2e python rust faults chaos")
@@ -178,7 +178,7 @@ bench-short: ## Measure only the main comparisons, in 8 to 15 minutes once built
 ##@ Release
 
 # `make compat` has one of these folders, `citus` needs a server of its own, and `weekly` depends on what others have published.
-ALL_TESTS := compat chaos "faults POINTS_N=1" test-slow "test-slow IN=python" experiment \
+ALL_TESTS := compat chaos "faults POINTS_N=1" test-medium test-slow "test-slow IN=python" experiment \
 	$(patsubst %,"test-e2e ONLY=%",$(filter-out compat citus weekly,$(E2E_FOLDERS)))
 # Only the weekly workflow runs these.
 WEEKLY_TESTS := $(patsubst tests/e2e/%,"test-e2e ONLY=%",$(wildcard tests/e2e/weekly/test_*.py)) fuzz-short bench-build
