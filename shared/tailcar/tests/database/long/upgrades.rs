@@ -147,7 +147,7 @@ async fn transaction_that_locks_tables_in_another_order_commits_beside_an_upgrad
 async fn transaction_that_publishes_and_then_enqueues_commits_beside_an_upgrade(db: PgPool) {
     let other_triggers = "do $$ begin
         execute format('create or replace function tailcar_outbox.tailcar_revision() returns jsonb return %L::jsonb',
-                       tailcar_outbox.tailcar_revision() || jsonb_build_object('triggers_digest', 'other'));
+                       tailcar_outbox.tailcar_revision() || jsonb_build_object('digest', 'other', 'triggers_digest', 'other'));
     end $$";
     execute(&db, other_triggers).await;
     let mut service = db.begin_with("begin; select tailcar_publish('audit', 'hello')").await.unwrap();
