@@ -16,7 +16,7 @@ async fn fail(job: Job<Call>) -> anyhow::Result<()> {
 }
 
 async fn each_dead_job_has_one_error_with_its_reason_and_its_cause(db: PgPool, host: Host) {
-    let crashed = "status = 'CLAIMED', attempt_count = max_attempts, claimed_by = gen_random_uuid(), lease_until = now()";
+    let crashed = "status = 'CLAIMED', max_attempts = 2, attempt_count = 2, claimed_by = gen_random_uuid(), lease_until = now()";
     let (log, mut jobs) = (&*LOG, Vec::new());
     for (before, reason, cause) in [
         ("max_attempts = 1", "ATTEMPTS_EXHAUSTED", "mailing: down"),
