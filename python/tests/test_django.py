@@ -88,7 +88,7 @@ def test_callback_can_write_and_its_failure_leaves_the_job_done(outbox, caplog):
 
     assert (outbox.job(job_id).status, outbox.job(job_id).effects) == ("SUCCEEDED", 2)
     [record] = caplog.records
-    assert "is done, but an on_commit callback failed" in record.message
+    assert "is done, but a commit callback failed" in record.message
     assert record.exc_info[0] is ZeroDivisionError
 
 

@@ -142,6 +142,24 @@ def test_job_that_would_lose_its_rows_is_dead_and_one_that_commits_reads_or_roll
     assert (ends, outbox.value(ROWS)) == (len(LOSES_ROWS) * ["UNCOMMITTED"] + len(KEEPS_ITS_WORD) * [OK], 3 * ["kept"])
 
 
+ANNOUNCES = """
+@sa.event.listens_for(db, "after_commit")
+def announce(session):
+    with psycopg.connect(URL) as other:
+        if name := session.info.pop("saved", None):
+            note((name, other.execute("select count(*) from effect where job_id = %s", [name]).fetchone()[0]))
+db.add(Row(job_id={0!r})); db.info["saved"] = {0!r}; {1}"""
+VIOLATES = "db.execute(sa.text('create table once (id int unique initially deferred); insert into once values (1), (1)'))"
+
+
+def test_after_commit_listener_hears_only_of_rows_that_the_job_has_committed(run, outbox):
+    ends = {"left": "pass", "committed": "db.commit()", "failed": "db.commit(); 1 / 0", "refused": VIOLATES}
+
+    assert run(*[("transaction", ANNOUNCES.format(*each)) for each in ends.items()]) == [OK, OK, SPENT, SPENT]
+
+    assert sorted(outbox.value(NOTES)) == ["('committed', 1)", "('left', 1)"]
+
+
 def test_handler_that_swallows_its_timeout_has_not_succeeded(run, outbox):
     polls = "stop = tailcar.stop_signal()\nwhile not stop.is_set():\n  with suppress(BaseException): time.sleep(0.05)"
 

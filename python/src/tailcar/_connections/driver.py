@@ -17,6 +17,7 @@ from .._errors import Error
 from .._guards import strays as _strays
 from .._libpq import IDLE, Link, close_and_wait, commits_at_once, connect, libpq
 from .._libpq.fence import fenced
+from .._running import log as _log
 from .._running.handler import Handler, Isolation, Job
 from .._running.loop import Awaiter, Loop
 from .login import Login
@@ -31,6 +32,17 @@ class CallbackFailed(Exception):
 
     `__cause__` is the callback's error.
     """
+
+
+def call_back(callback: Callable[[], object], errors: list[BaseException]) -> None:
+    """Adds the callback's error to `errors`, so that the remaining callbacks still run. Nothing would run them later."""
+    try:
+        callback()
+    except (Exception, SystemExit) as error:
+        # The host logs the first error, and shows it to the hook.
+        if errors and (claim := _log.current_job.get()):
+            _log.callback_failed(claim, error)
+        errors.append(error)
 
 
 class Connection(ABC):

@@ -4,7 +4,7 @@ So the handler's ORM calls join the job's transaction without any change to the 
 """
 
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Any, NoReturn
@@ -13,11 +13,10 @@ import django
 from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 
-from .._connections.driver import CallbackFailed, Connection
+from .._connections.driver import CallbackFailed, Connection, call_back
 from .._errors import Error, unsupported
 from .._libpq import link
 from .._libpq.fence import Fence, fenced
-from .._running import log as _log
 from .._running.handler import Handler, Isolation, Job
 from .._running.loop import Loop
 from .orm_thread import OrmThread
@@ -69,7 +68,7 @@ class DjangoConnection(Connection):
                 # Django would drop the remaining callbacks after one has failed, and the job is not run again.
                 hooks: list[Any] = self.database.run_on_commit
                 has_callbacks = len(hooks) > 1
-                hooks[:] = [(ids, call if robust else partial(_call, call, errors), robust) for ids, call, robust in hooks]
+                hooks[:] = [(ids, call if robust else partial(call_back, call, errors), robust) for ids, call, robust in hooks]
         except (Exception, SystemExit) as error:
             if not committed:
                 raise
@@ -188,16 +187,6 @@ class DjangoConnection(Connection):
             database._thread_ident, database._thread_sharing_count = owner, sharers
             database.connection = self.link.raw
             self.link.reclaim()
-
-
-def _call(callback: Callable[[], object], errors: list[BaseException]) -> None:
-    try:
-        callback()
-    except (Exception, SystemExit) as error:
-        # The host logs the first error, and shows it to the hook.
-        if errors and (claim := _log.current_job.get()):
-            _log.callback_failed(claim, error)
-        errors.append(error)
 
 
 def _refuse_to_connect() -> NoReturn:

@@ -69,9 +69,7 @@ def lost(claim: Claim) -> None:
 
 
 def callback_failed(claim: Claim, error: BaseException) -> None:
-    _log(
-        logging.ERROR, claim, " is done, but an on_commit callback failed and will not be retried: %s", explain(error), error=error
-    )
+    _log(logging.ERROR, claim, " is done, but a commit callback failed and will not be retried: %s", explain(error), error=error)
 
 
 def failed_after_return(claim: Claim, error: BaseException) -> None:

@@ -7,6 +7,7 @@ job's database it gets a *stand-in*: a `Connection` that has the engine's settin
 - `sessions` wraps the service's factory, and `sample` finds out which engines that uses.
 - `router` replaces an engine with a `stand_in` if `identity` finds that it leads to the job's database. `settings` reads the
   engine's settings, and `transaction` holds what the stand-ins of an attempt share.
+- `after_commit` holds the session's listeners of that event until the job has committed.
 - `version` checks SQLAlchemy's private attributes at the start.
 
 The other modules deal with the service's own sessions and engines, whichever driver the pipeline has.

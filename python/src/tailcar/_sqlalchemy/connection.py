@@ -9,13 +9,14 @@ from typing import Any
 from sqlalchemy import Engine, NullPool, create_engine
 from sqlalchemy.orm import Session
 
-from .._connections.driver import Connection
+from .._connections.driver import CallbackFailed, Connection, call_back
 from .._errors import Error
 from .._guards.unsaved import IS_FAILING
 from .._libpq import Link, libpq
 from .._libpq.fence import fenced
 from .._running.handler import Handler, Isolation, Job
 from .._running.loop import Loop
+from .after_commit import HeldListeners
 from .identity import JobsDatabase
 from .router import Router
 from .sample import Sample, plain
@@ -41,6 +42,7 @@ class SQLAlchemyConnection(Connection):
         # `prepare` sets the next two attributes for each attempt.
         self._sample = Sample()
         self._isolation: Isolation | None = None
+        self._held: tuple[HeldListeners, Any, Loop] | None = None
 
     def prepare(self, handler: Handler) -> Isolation | None:
         self._check_out()
@@ -48,6 +50,21 @@ class SQLAlchemyConnection(Connection):
         usual = handler.isolation or strictest(self._sample.isolation, *of_engines)
         self._isolation = strictest(usual, self._sessions.isolations.get(handler.job_type.name))
         return self._isolation
+
+    @contextmanager
+    def transaction(self, isolation: Isolation | None, job_opening: str = "") -> Iterator[None]:
+        errors: list[BaseException] = []
+        try:
+            with super().transaction(isolation, job_opening):
+                yield
+            if self._held and self._held[0].commits:
+                listeners, session, loop = self._held
+                with self._sessions.scoped_to(session):
+                    call_back(partial(self._call, partial(listeners.release, errors), session, loop), errors)
+        finally:
+            self._held = None
+        if errors:
+            raise CallbackFailed from errors[0]
 
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         # The order matters. After a failure, `fenced` must exit first: it cancels any statement that a thread of the handler is
@@ -57,6 +74,7 @@ class SQLAlchemyConnection(Connection):
             try:
                 router = Router(self._sample, self._database, partial(self._stand_in, transaction, handler))
                 session = open_session.enter_context(self._session(router, loop))
+                self._held = HeldListeners(plain(session)), session, loop
                 # Keep the service's `scoped_session` pointing at this session during the commit too, since event listeners may use
                 # it then.
                 with self._sessions.scoped_to(session):

@@ -78,7 +78,7 @@ def strictest(*levels: Isolation | None) -> Isolation | None:
 
 def own_listeners(target: Any, event: str) -> list[Callable[..., Any]]:
     """Returns the listeners of an engine or a pool for `event`, without SQLAlchemy's and Tailcar's."""
-    return [listener for listener in getattr(target.dispatch, event) if not _is_builtin(listener)]
+    return [listener for listener in getattr(target.dispatch, event) if not is_builtin(listener)]
 
 
 def pool_listeners(engine: Engine | None, event: str) -> list[Callable[..., Any]]:
@@ -90,11 +90,11 @@ def _of_all_engines(event: str) -> list[Callable[..., Any]]:
     return list(getattr(_bare_engine().dispatch, event))
 
 
-def _is_builtin(listener: Callable[..., Any]) -> bool:
+def is_builtin(listener: Callable[..., Any]) -> bool:
     # SQLAlchemy wraps some of the service's listeners in functions of its own, whose closures hold the original.
     wrapped = next(filter(None, map(_closure(listener).get, ("strong_fn", "fn", "orig_fn"))), None)
     is_its_own = str(getattr(listener, "__module__", "")).startswith(("sqlalchemy.", "tailcar."))
-    return is_its_own and (wrapped is None or _is_builtin(wrapped))
+    return is_its_own and (wrapped is None or is_builtin(wrapped))
 
 
 def _variables(engine: Engine) -> dict[str, str]:
