@@ -343,16 +343,16 @@ def test_which_fields_were_set_does_not_make_a_repeat_conflict(outbox):
 @pytest.mark.parametrize(
     ("payload", "cause"),
     [
-        (Line(Decimal(1), float("nan")), "cannot be serialized as JSON"),
+        (Line(Decimal(1), float("nan")), "cannot be stored as"),
         (Order(uuid4(), TOMORROW, [Parcel(Decimal(1), 1.0, "fragile")], 1), "a different value for lines"),
         (Profile(userId=1, extra=[1e300] * 4000), "exceeds 1 MiB"),
         (Line(Decimal(1), "heavy"), "weight"),
         (Work("a\0"), "NUL"),
-        (Work("\ud800"), "cannot be serialized as JSON"),
+        (Work("\ud800"), "cannot be stored as"),
         (Work("я" * 2**19), r"\(10485\d\d bytes\); store the data elsewhere"),
         (Profile(userId=1, token="secret"), "a different value for token"),
         (Profile(userId=1, extra=TOMORROW), "a different value for extra"),
-        (Profile(userId=1, extra=object()), "cannot be serialized as JSON"),
+        (Profile(userId=1, extra=object()), "cannot be stored as"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )

@@ -7,6 +7,7 @@ from datetime import date, timedelta
 from typing import Any
 
 import psycopg
+import pydantic
 import pytest
 import sqlalchemy
 import tailcar
@@ -64,6 +65,23 @@ def test_what_a_handler_returns_is_ignored_unless_its_type_declares_a_result(out
     job = outbox.run(returning(None, object())[1], "a")
 
     assert (job.status, job.result) == ("SUCCEEDED", None)
+
+
+class Paid(pydantic.BaseModel):
+    order: int
+
+
+class Refunded(pydantic.BaseModel):
+    order: int
+    why: str | None = None
+
+
+def test_result_keeps_an_unset_field_by_which_it_differs_from_another_member_of_its_union(outbox):
+    job_type, pipeline = returning(Paid | Refunded, Refunded(order=17))
+
+    outbox.run(pipeline, "a")
+
+    assert job_type.status(outbox.db, "a").result == Refunded(order=17)
 
 
 def test_longest_result_is_stored(outbox):

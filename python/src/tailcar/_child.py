@@ -102,7 +102,7 @@ def _import_the_rest(pipeline: Pipeline[Any]) -> None:
         # If pydantic refuses a payload class, only the jobs of that type should fail, and not the start of the process.
         with suppress(Exception):
             job_type = handler.job_type
-            _ = job_type._codec._adapter, [codec.adapter for codec in (job_type._result, job_type._checkpoint) if codec]
+            _ = [codec.adapter for codec in (job_type._codec, job_type._result, job_type._checkpoint) if codec]
 
 
 if __name__ == "__main__":

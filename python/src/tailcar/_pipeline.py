@@ -226,7 +226,7 @@ class Pipeline(Generic[Db]):
         `--receive-from`, and a local run receives nothing. The name of a FIFO queue ends with `.fifo`. Its message groups become
         the jobs' groups, and their destination needs the limit `in_order`.
         """
-        if not (isinstance(queue, str) and isinstance(job_type, JobType) and job_type._codec._class is ReceivedMessage):
+        if not (isinstance(queue, str) and isinstance(job_type, JobType) and job_type._codec.declared is ReceivedMessage):
             raise TypeError("receive expects a queue name and a JobType whose payload is tailcar.ReceivedMessage")
         self._subscriptions.append({"queue": queue, "job_type": job_type.name, "place": _place_of_caller()})
 
@@ -240,7 +240,7 @@ class Pipeline(Generic[Db]):
     def _schedule(
         self, schedule: str, job_type: JobType[P, Any, Any], payload: P, group: str | None, place: str, *, sees_tick: bool = False
     ) -> None:
-        text, unset_fields = job_type._codec.encode(payload)
+        text, unset_fields = job_type._codec.pack(payload)
         self._schedules.append(
             {
                 "schedule": schedule,

@@ -160,7 +160,7 @@ class JobType(Generic[P, R, C]):
             raise refused(ValueError("dead_parts applies only to a job with parts"))
         if type(size) is not int or not 1 <= size <= SIZE_MAX:
             raise refused(ValueError(f"size must be an integer between 1 and {SIZE_MAX}, not {size!r}"))
-        text, unset_fields = self._codec.encode(payload)
+        text, unset_fields = self._codec.pack(payload)
         return JobRequest(
             self.name,
             self.destination,

@@ -64,12 +64,12 @@ def setting(
         # PostgreSQL cannot even receive this character.
         if text and "\0" in text:
             raise InvalidSchedule(name, f"{name} must not contain a NUL character")
-    text, unset_fields = codec.encode(payload)
+    text, unset_fields = codec.pack(payload)
     return Call(SET, {"job_type": job_type, **texts, "payload": text, "unset_fields": unset_fields}, read)
 
 
 def getting(job_type: str, codec: Codec[P], key: str) -> Call[Schedule[P] | None]:
     def read(row: Sequence[Any]) -> Schedule[P] | None:
-        return None if row[0] is None else Schedule(codec.decode(row[0], row[1]), *row[2:])
+        return None if row[0] is None else Schedule(codec.unpack(row[0], row[1]), *row[2:])
 
     return Call(GET, {"job_type": job_type, "key": key}, read, writes=False)

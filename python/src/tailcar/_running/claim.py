@@ -77,7 +77,7 @@ class Claim:
         return cls(*columns, *map(details.get, DETAILS))
 
     def job(self, job_type: JobType[P, Any, Any]) -> Job[P]:
-        job = self._with(job_type._codec.decode(self.payload, self.unset_fields))
+        job = self._with(job_type._codec.unpack(self.payload, self.unset_fields))
         if not self.step:
             return job
         # A handler that does not read the checkpoint would do the job's steps again.

@@ -9,6 +9,7 @@ import socket
 import threading
 from typing import Any, Protocol
 
+from .._enqueuing.value import keeping_floats
 from .._green import wait_for_input
 
 Message = dict[str, Any]
@@ -44,7 +45,7 @@ class Parent:
 
     def send(self, message: Message, *, flush: bool = True) -> None:
         """Sends one message to the worker's parent process. Any thread may call this."""
-        line = f"{json.dumps(message)}\n".encode()
+        line = f"{keeping_floats(json.dumps(message))}\n".encode()
         with self._writing:
             self._lines.write(line)
             if flush:
