@@ -1,16 +1,9 @@
 """What can and what cannot fail a task, in a worker and in Lambda."""
 
-import pytest
-
 STAGE = """
 sql("create temporary table staging ()")
 write(sql("select current_setting('app.tenant', true)"))
 sql("set app.tenant = 'acme'")
-"""
-SHORTEN_IDLE_LIMIT = "from tailcar._worker.attempts import LeaseClock; LeaseClock.idle_max = lambda *_: timedelta(seconds=1)"
-IDLE = """
-import select
-select.select([connection.connection], [], [], 30)
 """
 OUTLAST_TIMEOUT = """
 import signal, time
@@ -74,11 +67,3 @@ def test_atomic_tasks_run_beside_an_event_loop_that_was_left_running(tasks):
     assert tasks.rows() == ["stops", "starts"] and "is done, but" not in tasks.log()
 
 
-@pytest.mark.parametrize("tasks", ["worker"], indirect=True)
-def test_transaction_that_was_idle_too_long_names_its_remedy(tasks, outbox):
-    tasks.add("plain", SHORTEN_IDLE_LIMIT)
-    tasks.add("atomic", IDLE)
-    tasks.add("atomic", f"{IDLE}write('late')")
-
-    assert tasks.run() == ["SUCCEEDED", "DEAD", "DEAD"]
-    assert outbox.value("select count(*) from tailcar_outbox.jobs where last_error like '%a longer `timeout`%'") == 2

@@ -16,7 +16,7 @@ from typing import Any, Generic, TypeVar
 from .._errors import Error
 from .._guards import strays as _strays
 from .._libpq import IDLE, Link, close_and_wait, commits_at_once, connect, libpq
-from .._libpq.fence import fenced
+from .._libpq.fence import Fence, fenced
 from .._running import log as _log
 from .._running.handler import Handler, Isolation, Job
 from .._running.loop import Awaiter, Loop
@@ -60,6 +60,8 @@ class Connection(ABC):
 
     def __init__(self, link: Link) -> None:
         self.link = link
+        self.fence = Fence(link)
+        """That of the latest handler."""
         self.local_settings = ""
         """The `set local` statements that stand in for the settings of the session behind a pooler."""
         self.default_isolation: Isolation | None = None
@@ -252,8 +254,8 @@ class Psycopg(Driver[Any]):
 
 class _Plain(Connection):
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
-        with fenced(self.link) as fence, self.refusing_strays():
-            if inspect.isawaitable(handler(job, self.link.lend(fence))):
+        with fenced(self.link) as self.fence, self.refusing_strays():
+            if inspect.isawaitable(handler(job, self.link.lend(self.fence))):
                 raise _cannot_be_async(handler)
 
 

@@ -13,6 +13,7 @@ from .._errors import Permanent, sqlstate
 from .._libpq import IDLE, libpq
 from .._running import attempt as _attempt
 from .._running.claim import Claim
+from .._running.failure import IDLE_FOR, is_obstacle
 from .._running.handler import Isolation
 from .driver import Connection
 
@@ -40,7 +41,7 @@ OUTPUT = "pg_catalog.convert_from(pg_catalog.decode('{}', 'hex'), 'UTF8')::pg_ca
 ONLY_ATTEMPT = "set local tailcar.only_attempt = '{token}'; "
 SETTING_MAX = 2**31 - 1
 PROBE = "rollback to savepoint tailcar_handler"
-NO_TRANSACTION, NO_SAVEPOINT = "25P01", "3B001"
+NO_TRANSACTION, NO_SAVEPOINT, IDLE_TOO_LONG = "25P01", "3B001", "25P03"
 ENDED = (
     "its handler ended the transaction, by a commit or a rollback: "
     "fix the handler, check which rows exist, then redrive or dismiss the job"
@@ -65,7 +66,18 @@ def completing(connection: Connection, isolation: Isolation | None, claim: Claim
             # A commit that fails, as after a serialization error, ends the transaction too.
             if not (was_open and connection.link.raw.info.transaction_status == IDLE) and _has_ended(connection):
                 raise Permanent("TRANSACTION_ENDED", ENDED) from error
+            if connection.link.is_broken() and _was_idle(error, connection.fence.longest_pause >= idle_ms / 1000):
+                vars(error)[IDLE_FOR] = idle_max
             raise
+
+
+def _was_idle(error: BaseException, has_paused: bool) -> bool:
+    """Whether the attempt has failed because PostgreSQL has ended its idle transaction, and not because its slow call has failed.
+
+    The server's message is lost with psycopg2, and if the handler has caught it.
+    """
+    has_returned = (attempt := _attempt.current()) is not None and attempt.has_returned
+    return sqlstate(error) == IDLE_TOO_LONG or (has_paused and (has_returned or is_obstacle(error)))
 
 
 def _has_ended(connection: Connection) -> bool:

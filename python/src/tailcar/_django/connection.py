@@ -16,7 +16,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from .._connections.driver import CallbackFailed, Connection, call_back
 from .._errors import Error, unsupported
 from .._libpq import link
-from .._libpq.fence import Fence, fenced
+from .._libpq.fence import fenced
 from .._running.handler import Handler, Isolation, Job
 from .._running.loop import Loop
 from .orm_thread import OrmThread
@@ -38,7 +38,6 @@ class DjangoConnection(Connection):
         super().__init__(link(database.connection))
         self.database = database
         self._is_withheld = False
-        self._fence = Fence(self.link)
         self._is_spent = False
         """Whether `database` is unfit for further jobs: a handler's thread may still use it, or an `atomic` block was left open."""
 
@@ -54,7 +53,7 @@ class DjangoConnection(Connection):
         def before_callbacks() -> None:
             nonlocal committed
             committed = True
-            during_callbacks.enter_context(self._fence.exempting_this_thread())
+            during_callbacks.enter_context(self.fence.exempting_this_thread())
             forget_search_path(self.database)
             if self._was_reset and has_callbacks:
                 repeat_set_up(self.database)
@@ -179,8 +178,8 @@ class DjangoConnection(Connection):
         database.close_if_unusable_or_obsolete, database.inc_thread_sharing = lambda: None, share
         database.connect = _refuse_to_connect
         try:
-            with fenced(self.link) as self._fence:
-                database.connection = self.link.lend(self._fence)
+            with fenced(self.link) as self.fence:
+                database.connection = self.link.lend(self.fence)
                 yield
         finally:
             del database.close_if_unusable_or_obsolete, database.inc_thread_sharing, database.connect

@@ -10,6 +10,7 @@ The lock exists only in this Python process. It sets nothing on the server, and 
 import os
 import socket
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 
@@ -35,9 +36,13 @@ class Fence:
         self._lock = threading.Lock()
         self._holder: int | None = None
         self._exempt: int | None = None
+        self._used_at = time.monotonic()
+        self.longest_pause = 0.0
+        """The most seconds that have passed before one of the handler's statements, or before it returned."""
 
     def __enter__(self) -> None:
         self._lock.acquire()
+        self._end_pause()
         self._holder = threading.get_ident()
         if self._holder == self._exempt:
             return
@@ -50,7 +55,7 @@ class Fence:
             raise
 
     def __exit__(self, *_: object) -> None:
-        self._holder = None
+        self._holder, self._used_at = None, time.monotonic()
         self._lock.release()
 
     def is_held_here(self) -> bool:
@@ -76,6 +81,7 @@ class Fence:
         """
         self.is_closed = True
         with nullcontext() if self.is_held_here() else self._lock:
+            self._end_pause()
             if self._link.is_busy():
                 raise Error("the handler returned in the middle of a stream, a copy or a pipeline")
 
@@ -96,6 +102,9 @@ class Fence:
             shared.shutdown(socket.SHUT_RDWR)
         self._is_free()
         self._link.raw.close()
+
+    def _end_pause(self) -> None:
+        self.longest_pause = max(self.longest_pause, time.monotonic() - self._used_at)
 
     def _is_free(self) -> bool:
         if is_free := self._lock.acquire(timeout=GRACE_SECONDS):

@@ -6,7 +6,7 @@ and should not use up its attempts. The code calls such an error an *obstacle*, 
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Literal
 
@@ -58,6 +58,12 @@ TEXT_MAX = 2000
 # This attribute is set on an error that an ORM raised because it lost its connection to the outbox's database, or could not open
 # one.
 OUTBOX_LOST = "_tailcar_outbox_lost"
+# This attribute is set on an error that the end of an idle transaction has caused. Its value is that transaction's limit.
+IDLE_FOR = "_tailcar_idle_for"
+IDLE_REMEDY = (
+    "PostgreSQL aborts a job's transaction after it is idle for {:g} s: give the handler a longer `timeout`, which extends this "
+    "limit, or move its slow calls into a job without a transaction"
+)
 # This attribute is set on the error of a Django task that has not asked for retries. Its job dies with the reason `TASK_FAILED`.
 NOT_RETRIED, TASK_FAILED = "_tailcar_not_retried", "TASK_FAILED"
 # This attribute is set on the error of any Django task. The stored traceback then ends with `CLASS_LINE` and the path of the
@@ -81,6 +87,14 @@ class Failure:
         The failure is transient unless `error`, or an error that it was raised from, calls for another kind. If several of them do,
         the outermost error decides.
         """
+        failure = cls._by_cause(error, is_outbox_lost)
+        if failure.kind in ("transient", "blocked") and (limit := getattr(error, IDLE_FOR, None)):
+            text = f"{failure.text.rstrip()} ({IDLE_REMEDY.format(limit.total_seconds())})"
+            return replace(failure, kind="transient", text=text, reason="IDLE_TRANSACTION")
+        return failure
+
+    @classmethod
+    def _by_cause(cls, error: BaseException, is_outbox_lost: Callable[[], bool]) -> "Failure":
         text = explain(error)
         is_final = any(hasattr(cause, NOT_RETRIED) for cause in causes(error))
         for cause in causes(error):

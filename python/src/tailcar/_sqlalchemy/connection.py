@@ -69,8 +69,8 @@ class SQLAlchemyConnection(Connection):
     def lend(self, handler: Handler, job: Job[Any], loop: Loop) -> None:
         # The order matters. After a failure, `fenced` must exit first: it cancels any statement that a thread of the handler is
         # still running. Closing the session before that would wait for the statement.
-        with ExitStack() as open_session, fenced(self.link) as fence, self.refusing_strays():
-            transaction = Transaction(self.link, fence, self._isolation, dict(self._base.info))
+        with ExitStack() as open_session, fenced(self.link) as self.fence, self.refusing_strays():
+            transaction = Transaction(self.link, self.fence, self._isolation, dict(self._base.info))
             try:
                 router = Router(self._sample, self._database, partial(self._stand_in, transaction, handler))
                 session = open_session.enter_context(self._session(router, loop))

@@ -9,7 +9,7 @@ import json
 import time
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
@@ -41,11 +41,6 @@ RECONNECT_SECONDS = 1.0
 # `tailcar_renew` skips a job that is locked, as it is while the worker renews its lease. So this statement waits for the lock.
 EXTEND = """select tailcar_outbox.tailcar_renew(array[%(job_id)s], array[%(token)s::uuid], %(lease)s, %(lease)s)
               from (select from tailcar_outbox.outbox where job_id = %(job_id)s for no key update) as locked"""
-IDLE_TOO_LONG = "25P03"
-IDLE_REMEDY = (
-    "PostgreSQL aborts a job's transaction after it is idle for {:g} s: give the handler a longer `timeout`, which extends this "
-    "limit, or move its slow calls into a job without a transaction"
-)
 OTHER_CODE = "the code changed after the worker started, and no longer has this handler for {} jobs: restart the worker"
 
 
@@ -164,7 +159,7 @@ class Attempts(Runner):
             result.error = failed.__cause__ or failed
             _log.callback_failed(claim, result.error)
         except BaseException as error:
-            result.error, failure = error, self._failure(handler, error, began, control)
+            result.error, failure = error, self._failure(error, began, control)
             if is_obstacle(error):
                 # Reconnect for the next job, since after a failover a session may still lead to a server that is now read-only.
                 self.database.close_all()
@@ -179,16 +174,10 @@ class Attempts(Runner):
         # exit comes in between and may hang.
         control.send({"done": done}, flush=self._pipeline._hook is not None)
 
-    def _failure(self, handler: Handler, error: BaseException, began: float, control: Control) -> Failure:
+    def _failure(self, error: BaseException, began: float, control: Control) -> Failure:
         if sqlstate(error) == CLAIM_LOST:
             return Failure("blocked", "its claim was lost")
-        idle_max = control.clock.idle_max(handler.timeout).total_seconds()
-        # PostgreSQL closes the connection when a transaction has been idle for too long. Its error message about that is lost if
-        # the client has already written to the closed socket, so also infer this cause from the elapsed time.
-        was_cut_off = sqlstate(error) is None and is_obstacle(error) and time.monotonic() - began > idle_max
         failure = Failure.of(error, self.database.is_lost)
-        if handler.has_transaction and (sqlstate(error) == IDLE_TOO_LONG or was_cut_off):
-            return replace(failure, text=f"{failure.text.rstrip()} ({IDLE_REMEDY.format(idle_max)})")
         if (failure.kind == "transient" or failure.reason == TASK_FAILED) and failure.wait is None and not _was_stopped(error):
             if self._shutdown.terminated_at >= began:
                 why = f"its process received SIGTERM, and so probably did its subprocesses: {failure.text}"
