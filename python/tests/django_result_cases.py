@@ -34,7 +34,7 @@ def evaluate(source, **_):
 def flaky(context, failures):
     if context.attempt <= failures:
         raise Refused(f"attempt {context.attempt}")
-    return context.attempt
+    return [error.exception_class.__name__ for error in context.task_result.errors]
 
 
 @task
@@ -60,7 +60,7 @@ def split():
 
 class Results(TestCase):
     def test_result_follows_its_task_from_ready_to_successful(self):
-        result = evaluate.using(queue_name="spare").enqueue("{1: (2, 3.5)}", unused=True)
+        result = evaluate.using(queue_name="spare").enqueue("{'1': (2, 3.5)}", unused=True)
         found = evaluate.get_result(result.id)
         self.assertTrue(evaluate.get_backend().supports_get_result)
         self.assertEqual((found.status, found.attempts, found.started_at, found.task.queue_name), ("READY", 0, None, "spare"))
@@ -91,7 +91,7 @@ class Results(TestCase):
         run_queued(), run_retries(), run_retries()
         recovers.refresh(), dies.refresh()
 
-        self.assertEqual((recovers.return_value, recovers.attempts, len(recovers.errors)), (2, 2, 1))
+        self.assertEqual((recovers.return_value, recovers.attempts, len(recovers.errors)), (["Refused"], 2, 1))
         self.assertEqual((dies.status, [error.exception_class for error in dies.errors]), ("FAILED", 3 * [Refused]))
         self.assertRegex(dies.errors[2].traceback, r"(?s)attempt 3.*in flaky$")
         self.assertRaisesMessage(ValueError, "Task failed", lambda: dies.return_value)
@@ -105,7 +105,7 @@ class Results(TestCase):
         self.assertEqual((result.status, error.exception_class, "CANCELLED" in error.traceback), ("FAILED", tailcar.Error, True))
 
     def test_value_that_cannot_be_stored_fails_only_its_reading(self):
-        for source in ("Order.objects.create()", "'x' * 70_000", "'\\0'", "float('nan')", "b'\\xff'"):
+        for source in ("Order.objects.create()", "'x' * 70_000", "'\\0'", "float('nan')", "{17: 500}", "b'\\xff'"):
             with self.subTest(source):
                 result = evaluate.enqueue(source)
                 run_queued()
@@ -154,7 +154,7 @@ class StepsAndParts(TestCase):
     def test_task_runs_after_its_parts(self):
         result = enqueue_after(count_orders, parts=[part(pages, [2], size=2), part(split)], key="import")
         self.assertEqual((status(result.id).state, status(result.id).progress, len(queued())), ("waiting", (0, 3), 3))
-        self.assertEqual(enqueue_after(count_orders, parts=[], key="import").id, result.id)
+        self.assertEqual(enqueue_after(count_orders, parts=[], key="import", ignore_conflict=True).id, result.id)
         self.assertEqual(status(status(result.id).id).state, "waiting")
 
         run_queued()

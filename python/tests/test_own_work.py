@@ -119,6 +119,7 @@ LOSES_ROWS = [
     ("transaction", "db.add(Row(job_id='lost'))\nwith Scoped() as reader: reader.scalar(sa.text('select 1'))"),
     ("transaction", "db.add(Row(job_id='lost'))\nwith suppress(Exception): db.close()"),
     ("transaction", "with db.begin_nested(): db.add(Row(job_id='lost'))\ndb.close()"),
+    ("transaction", "db.add(Row(job_id='lost')); asyncio.run(asyncio.to_thread(Scoped.rollback))"),
 ]
 TEMPORARY = "sa.text('create temporary table wanted (id int primary key); insert into wanted values (1)')"
 KEEPS_ITS_WORD = [
@@ -347,6 +348,40 @@ write('connected')"""
 
     assert ends == [*3 * ["TASK_FAILED"], *3 * [SPENT], OK]
     assert outbox.value(ROWS) == [*3 * ["asks"], "async refund", "connected", "cut off", "refund", *3 * ["retried"]]
+
+
+WAITS = """
+with open('calls', 'a') as calls: calls.write('.')
+sql('set local idle_in_transaction_session_timeout = 20')
+__import__('select').select([connection.connection], [], [], 30); write('late')"""
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_slow_call_in_an_atomic_task_is_made_three_times_and_its_error_advises_a_timeout(outbox, start, tmp_path, host):
+    job_id = tailcar.JobType("task_app.atomic", Call, destination="default").enqueue(outbox.db, Call([WAITS], {})).id
+
+    Host(host, outbox, start, tmp_path).run(TASKS)
+
+    assert (outbox.value(END, job_id), (tmp_path / "calls").read_text(), outbox.value(ROWS)) == ("IDLE_TRANSACTION", "...", [])
+    assert "a longer `timeout`" in outbox.job(job_id).last_error
+
+
+def test_retry_sees_the_earlier_errors_and_the_first_start(run_tasks, outbox):
+    source = """
+result = context.task_result
+write(([each.exception_class_path for each in result.errors], result.started_at < result.last_attempted_at))
+raise tailcar.Retry"""
+
+    assert run_tasks(("plain", source)) == [SPENT]
+
+    assert set(outbox.value(ROWS)) == {repr((count * ["tailcar._errors.Retry"], count > 0)) for count in range(3)}
+
+
+def test_failed_task_has_started_before_it_ran(run_tasks, outbox):
+    assert run_tasks(("plain", "write(sql('select extract(epoch from now())')); 1 / 0")) == ["TASK_FAILED"]
+
+    stored = outbox.value("select tailcar_outbox.tailcar_task_result(job_id) from tailcar_outbox.job")
+    assert stored["started_at"] == stored["last_attempted_at"] <= float(*outbox.value(ROWS)) <= stored["finished_at"]
 
 
 def test_task_that_is_not_atomic_runs_again_after_a_crash(outbox, start, tmp_path):

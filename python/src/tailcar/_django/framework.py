@@ -108,7 +108,7 @@ class Framework:
     def failed(self, result: TaskResult[Any], error: BaseException) -> TaskResult[Any]:
         path = f"{type(error).__module__}.{type(error).__qualname__}"
         errors = [self.base.TaskError(exception_class_path=path, traceback="".join(traceback.format_exception(error)))]
-        return replace(result, status=self.base.TaskResultStatus.FAILED, errors=errors)
+        return replace(result, status=self.base.TaskResultStatus.FAILED, errors=result.errors + errors)
 
 
 _load = cache(Framework)

@@ -30,9 +30,9 @@ def output_of(task: Task[..., Any], returned: object) -> Output | None:
     if returned is None:
         return None
     try:
-        # The framework converts a return value as it does an argument. JSON then turns the keys of a dictionary into strings.
+        # The framework converts a return value as it does an argument.
         [plain] = frameworks_of(task)[0].new_result(task, [returned], {}).args
-        return Output.result(_codec.encode(json.loads(json.dumps(plain, allow_nan=False))))
+        return Output.result(_codec.encode(plain))
     except Exception as error:
         why = str(error) if isinstance(error, PayloadError) else f"this {type(returned).__name__} value is not plain JSON"
         return Output.result(json.dumps({UNSTORED: why}))
@@ -60,9 +60,7 @@ def task_result(task: Task[..., Any], result_id: str, stored: dict[str, Any]) ->
     if run_after := _time(stored["run_after"]):
         task = task.using(run_after=run_after)
     result = framework.new_result(task, stored["payload"]["args"], stored["payload"]["kwargs"])
-    times = {name: _time(stored[name]) for name in ("enqueued_at", "started_at", "last_attempted_at", "finished_at")}
-    values: dict[str, Any] = {"id": result_id, "errors": _errors(framework, stored), **times}
-    result = replace(framework.running(result, stored["attempts"] or 0), **values)
+    result = replace(framework.running(result, stored["attempts"] or 0), id=result_id, **history(framework, stored))
     statuses = framework.base.TaskResultStatus
     match stored["state"]:
         case "succeeded":
@@ -71,6 +69,11 @@ def task_result(task: Task[..., Any], result_id: str, stored: dict[str, Any]) ->
             return replace(result, status=statuses.FAILED)
         case state:
             return result if state == "running" or stored["steps"] else replace(result, status=statuses.READY)
+
+
+def history(framework: Framework, stored: dict[str, Any]) -> dict[str, Any]:
+    times = {name: _time(stored[name]) for name in ("enqueued_at", "started_at", "last_attempted_at", "finished_at")}
+    return {"errors": _errors(framework, stored), **times}
 
 
 def _errors(framework: Framework, stored: dict[str, Any]) -> list[Any]:

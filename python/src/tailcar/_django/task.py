@@ -14,7 +14,7 @@ from typing import Any
 
 from asgiref.sync import sync_to_async
 from django.conf import settings
-from django.db import transaction
+from django.db import connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils import timezone
 
@@ -124,6 +124,9 @@ class _Attempt:
     def __init__(self, task: Task[..., Any], job: Job[Arguments], db: BaseDatabaseWrapper | None, retries: bool) -> None:
         self._task, self._job, self._db, self._retries = task, job, db, retries
         self._started_at, self._frameworks = timezone.now(), frameworks_of(task)
+        # Only a context is worth a statement, and only a retry has a past. An async task could not read it later.
+        backend: Any = task.get_backend() if task.takes_context and job.attempt > 1 else None
+        self._stored = backend and _results.reading(job.id).run(connections[backend._database])
         self._is_logged = any(shows_info(each.name) for each in self._frameworks)
         if self._is_heard("task_started"):
             self._in_savepoint(self._send_started, Exception)
@@ -133,10 +136,11 @@ class _Attempt:
         job, now = self._job, self._started_at
         enqueued_at = job.enqueued_at if settings.USE_TZ else timezone.make_naive(job.enqueued_at)
         values: dict[str, Any] = {"id": job.id[:ID_LENGTH], "enqueued_at": enqueued_at, "started_at": now, "last_attempted_at": now}
-        return {
-            each: replace(each.running(each.new_result(self._task, job.payload.args, job.payload.kwargs), job.attempt), **values)
-            for each in self._frameworks
-        }
+        results = {}
+        for each in self._frameworks:
+            result = each.running(each.new_result(self._task, job.payload.args, job.payload.kwargs), job.attempt)
+            results[each] = replace(result, **values | (_results.history(each, self._stored) if self._stored else {}))
+        return results
 
     def call(self) -> Any:
         own = self._frameworks[0]
