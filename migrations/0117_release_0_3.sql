@@ -22,4 +22,43 @@ select event_id, destination, status = 'NEW', next_attempt_at, sequence, send_ro
 
 alter table outbox drop column hidden_until;
 
+alter table job_failure
+    add column started_at timestamptz,
+    add column was_idle boolean not null default false;
+
 alter type tailcar_answer add attribute needs text;
+
+alter table job
+    add column moved_from text collate "C",
+    add column former_parent_id text collate "C",
+    add column has_inherited_group boolean;
+
+alter table job_parent
+    add column parent_id text collate "C",
+    add column parts_digest bytea,
+    add column original_id text collate "C";
+
+-- The released ones may be millions, and none of their parts is unfinished.
+update job_parent set parent_id = (select parent_id from job where job_id = job_parent.job_id) where depth > 1 and released_at is null;
+
+create index job_parent_nested on job_parent (parent_id) where parent_id is not null;
+
+alter table job_waiting add column moved_from text collate "C";
+
+create index job_waiting_moved on job_waiting (destination, moved_from) where moved_from is not null;
+
+alter table job_part_note
+    add column noted_by xid8 not null default pg_current_xact_id(),
+    drop constraint job_part_note_pkey,
+    add primary key (destination, parent_id, noted_by, note_id);
+
+create index job_part_note_by_writer on job_part_note (destination, noted_by) where noted_by > '0';
+
+alter table tailcar_turn rename column has_steps to is_irreplaceable;
+
+-- The old rows have met the narrower check.
+alter table operator_action
+    drop constraint operator_action_is_known,
+    add constraint operator_action_is_known
+        check (action in ('REDRIVE', 'DISMISS', 'CANCEL', 'RUN_NOW', 'MOVE', 'PAUSE', 'RESUME', 'DELETE', 'COPY', 'LIMIT', 'RETENTION'))
+        not valid;

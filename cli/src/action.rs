@@ -31,6 +31,8 @@ pub enum Action {
     ///
     /// Jobs still wait for a pause to end, and for their turn in a group. Use `tailcar show` to see why a job is waiting.
     RunNow(WaitingJobs),
+    /// Move unfinished jobs to the destination that their type has now. They keep their ids, keys and parts.
+    Move(MisplacedJobs),
     /// Permanently delete finished jobs, with their payloads, events and failures. This frees their keys.
     ///
     /// Requires the outbox owner's credentials, TAILCAR_DELETE_AND_COPY=enabled, or DeleteAndCopy in a stack's template.
@@ -63,6 +65,7 @@ impl Action {
             Self::Dismiss(jobs) => jobs.order(wire::Action::Dismiss, target).await?,
             Self::Cancel(jobs) => jobs.order(wire::Action::Cancel, target).await?,
             Self::RunNow(jobs) => jobs.order(wire::Action::RunNow, target).await?,
+            Self::Move(jobs) => jobs.order(target).await?,
             Self::Delete(deletion) => deletion.order(target).await?,
             Self::Copy(copying) => copying.order(target).await?,
             Self::Pause { lane, minutes, until_resumed } => {
@@ -185,6 +188,26 @@ impl WaitingJobs {
 }
 
 #[derive(Args)]
+#[command(group = ArgGroup::new("filter").multiple(true))]
+pub struct MisplacedJobs {
+    /// Job ids or keys. Alternatively, use a filter such as --destination, which names where they are now.
+    #[arg(required_unless_present = "filter", conflicts_with = "filter")]
+    jobs: Vec<String>,
+    #[command(flatten)]
+    scope: Scope,
+    #[command(flatten)]
+    consent: Consent,
+}
+
+impl MisplacedJobs {
+    async fn order(self, target: &Target) -> Result<Order, Error> {
+        WaitingJobs { jobs: self.jobs, state: None, scope: self.scope, consent: self.consent }
+            .order(wire::Action::Move, target)
+            .await
+    }
+}
+
+#[derive(Args)]
 pub struct Deletion {
     /// The ids or keys of up to 1,000 jobs, or the ids of sent events. 32 or 64 hexadecimal digits are always an id.
     #[arg(required = true)]
@@ -257,7 +280,7 @@ struct Scope {
     /// Select jobs in this group.
     #[arg(long, group = "filter", value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
-    /// Select the parts of this job, but not the job itself.
+    /// Select the parts of this job at any depth, but not the job itself.
     #[arg(long, group = "filter", value_name = "ID_OR_KEY", value_parser = NonEmptyStringValueParser::new())]
     parent: Option<String>,
 }

@@ -83,7 +83,7 @@ async fn computed_triggers(db: &PgPool, config: &Config) -> Result<Triggers> {
     }
     let dataset = config.dataset(DATASET).ok_or("the configuration has another dataset")?;
     let follow = scan::triggers(&closes, dataset);
-    Ok(follow.into_iter().map(|(key, values)| (key, (values.reference_close, values.close))).collect())
+    Ok(follow.into_iter().map(|(key, (values, _))| (key, (values.reference_close, values.close))).collect())
 }
 
 async fn written_triggers(db: &PgPool) -> Result<Triggers> {

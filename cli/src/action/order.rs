@@ -206,9 +206,15 @@ fn refuses_nothing(preview: &Report) -> bool {
     if preview.action.needs_permission() {
         return preview.left_alone().next().is_none();
     }
-    let refusals =
-        [Outcome::AlreadyFinished, Outcome::ParentReleased, Outcome::ParentCancelled, Outcome::WaitsForParts];
+    let refusals = [
+        Outcome::AlreadyFinished,
+        Outcome::ParentReleased,
+        Outcome::ParentCancelled,
+        Outcome::WaitsForParts,
+        Outcome::UnknownType,
+    ];
     refusals.into_iter().all(|outcome| preview.with(outcome).is_empty())
+        && (preview.action != Action::Move || preview.with(Outcome::NotWaiting).is_empty())
 }
 
 /// Sends `request`, and prints the notes of its report. They go to standard error, so that a person sees them

@@ -50,6 +50,12 @@ CREATE TABLE job (
     -- and become null if a copy replaces the part or the parent is deleted.
     parent_id text COLLATE "C",
     part_size bigint,
+    -- The job's first destination, if an operator has moved it. A repeat of the key may still name that.
+    moved_from text COLLATE "C",
+    -- The parent under which a copy has replaced this part. Adding the part's key to that parent is still a repeat.
+    former_parent_id text COLLATE "C",
+    -- True for a part that has taken its parent's group, and otherwise null.
+    has_inherited_group boolean,
     CONSTRAINT job_pkey PRIMARY KEY (job_id)
 ) WITH (autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_scale_factor=0.1);
 

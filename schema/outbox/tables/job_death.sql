@@ -40,6 +40,9 @@ CREATE INDEX job_death_awaits_operator ON job_death USING btree (destination, fi
 
 CREATE INDEX job_death_by_parent ON job_death USING btree (parent_id, finished_at) WHERE parent_id IS NOT NULL;
 
+CREATE INDEX job_death_of_part ON job_death USING btree (parent_id, finished_at) WHERE parent_id IS NOT NULL
+    AND dead_reason <> 'STALE'::text AND dismissed_at IS NULL;
+
 CREATE INDEX job_death_settled ON job_death USING btree (COALESCE(dismissed_at, finished_at)) WHERE dead_reason = 'STALE'::text
     OR dismissed_at IS NOT NULL;
 

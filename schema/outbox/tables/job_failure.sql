@@ -14,6 +14,10 @@ CREATE TABLE job_failure (
     -- The worker or the Lambda request that ran the attempt, as it has named itself in the setting tailcar.ran_on. Null
     -- if the attempt never ended.
     ran_on text,
+    -- When the attempt was claimed. Null if 0.2 has recorded it.
+    started_at timestamp with time zone,
+    -- Whether PostgreSQL ended the job's transaction for being idle. tailcar_end_attempt counts these.
+    was_idle boolean NOT NULL DEFAULT false,
     CONSTRAINT job_failure_pkey PRIMARY KEY (job_id, redrive_generation, attempt)
 );
 

@@ -19,7 +19,11 @@ CREATE TABLE job_waiting (
     send_round integer NOT NULL,
     -- True if all parts had ended at the last look, and nobody has held the parent since. See tailcar_release_parents.
     is_ready boolean NOT NULL DEFAULT false,
+    -- job_parent.destination, if that is another. tailcar_admit then takes the notes from there too.
+    moved_from text COLLATE "C",
     CONSTRAINT job_waiting_pkey PRIMARY KEY (job_id)
 ) WITH (autovacuum_vacuum_threshold=1000, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_cost_delay=0);
 
 CREATE INDEX job_waiting_by_age ON job_waiting USING btree (destination, waiting_since);
+
+CREATE INDEX job_waiting_moved ON job_waiting USING btree (destination, moved_from) WHERE moved_from IS NOT NULL;

@@ -13,8 +13,8 @@ CREATE TABLE tailcar_bookmark (
     -- The transaction that wrote the bookmark. The bookmark is used only while this equals the row's xmin. So one that
     -- was edited, or restored into a server with other transaction ids, is ignored.
     taken_by xid8 NOT NULL DEFAULT pg_current_xact_id(),
-    -- The snapshot in which tailcar_admit read the destination's rows in tailcar_group_note. It deleted all that it
-    -- saw, so later calls need to read only the notes of transactions that this snapshot could not see. It is null if
+    -- A snapshot from before tailcar_admit read the destination's notes, for groups and for parents. It deleted all
+    -- of them, so later calls need to read only the notes of transactions that this snapshot could not see. It is null if
     -- there were too many notes for one call.
     notes_seen pg_snapshot,
     -- Searches of tailcar_turn by wake_at start at this time. If a turn gets an earlier wake_at, its row in

@@ -40,8 +40,9 @@ CREATE TABLE tailcar_turn (
     changed_by xid8 NOT NULL DEFAULT pg_current_xact_id(),
     -- When the job was last admitted. Unlike admitted_at, this changes when it is admitted again for a retry.
     let_in_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
-    -- Whether the job had committed a step when it was last parked. `latest` does not replace such a job.
-    has_steps boolean NOT NULL DEFAULT false,
+    -- Whether the job has inherited its group, or had committed a step when it was last parked. `latest` does not
+    -- replace such a job.
+    is_irreplaceable boolean NOT NULL DEFAULT false,
     CONSTRAINT tailcar_turn_pkey PRIMARY KEY (job_id)
 ) WITH (autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0);
 

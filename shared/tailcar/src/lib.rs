@@ -113,11 +113,11 @@ pub use job::identity::NotAJobId;
 pub use job::window;
 pub use job::{
     Backoff, Cancellation, Conflict, DeadReason, Death, Difference, Enqueued, EnqueuedJob, Error, EventId,
-    Identity, InvalidJob, InvalidSchedule, JobId, JobRequest, JobState, JobStatus, JobType, Limit, NewEvent,
-    NewJob, OUTPUT_BYTES_MAX, PAYLOAD_BYTES_MAX, Part, PartCounts, Payload, Progress, Rescheduling, Returns,
-    ScheduleChange, Statement, Status, Steps, StoredSchedule, WindowRef, add_parts, cancel, cancel_parts,
-    enqueue, enqueue_all, enqueue_one, job_state, job_status, publish, publish_traced, reschedule,
-    wait_for_job, wake,
+    Identity, InvalidJob, InvalidSchedule, JobId, JobRequest, JobState, JobStatus, JobType, Limit,
+    ListedPart, NewEvent, NewJob, OUTPUT_BYTES_MAX, PAYLOAD_BYTES_MAX, Part, PartCounts, Payload, Progress,
+    Rescheduling, Returns, ScheduleChange, Statement, Status, Steps, StoredSchedule, WindowRef, add_parts,
+    cancel, cancel_parts, enqueue, enqueue_all, enqueue_one, job_state, job_status, list_parts, publish,
+    publish_traced, reschedule, wait_for_job, wake,
 };
 /// *(feature `lambda`)*
 #[cfg(feature = "lambda")]

@@ -56,6 +56,7 @@ pub enum Case {
     Dismiss,
     Cancel,
     RunNow,
+    Move,
     Delete,
     Copy,
     Pause,
@@ -72,7 +73,7 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 57] = [
+    pub const ALL: [Self; 58] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::ProducerOfParts,
@@ -117,6 +118,7 @@ impl Case {
         Self::Dismiss,
         Self::Cancel,
         Self::RunNow,
+        Self::Move,
         Self::Delete,
         Self::Copy,
         Self::Pause,
@@ -180,6 +182,7 @@ impl Case {
             Self::Dismiss => "points: operator, dismiss",
             Self::Cancel => "points: operator, cancel",
             Self::RunNow => "points: operator, run now",
+            Self::Move => "points: operator, moving a family",
             Self::Delete => "points: operator, delete",
             Self::Copy => "points: operator, copy",
             Self::Pause => "points: operator, pause",
@@ -244,6 +247,7 @@ impl Case {
             | Self::Dismiss
             | Self::Cancel
             | Self::RunNow
+            | Self::Move
             | Self::Delete
             | Self::Copy
             | Self::Pause

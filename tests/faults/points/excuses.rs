@@ -42,7 +42,7 @@ pub const NOT_PASSED: &[Excuse] = &[
                  pipeline::lock pipeline::named_events pipeline::named_parents pipeline::now pipeline::oldest_snapshot pipeline::parents
                  pipeline::pause_reasons pipeline::quarantine pipeline::recently_quarantined pipeline::removed_destinations pipeline::retrying
                  pipeline::running pipeline::schedules pipeline::search_range pipeline::server pipeline::successes pipeline::throughput
-                 pipeline::troubled_schedules pipeline::type_counts pipeline::type_coverage pipeline::unseen_parents
+                 pipeline::troubled_schedules pipeline::type_counts pipeline::type_coverage pipeline::troubled_parents pipeline::circling status::list_parts
                  pipeline::worker_destinations pipeline::workers poller::long_poll released::groups select::dismissed unrepeatable::jobs",
     },
     Excuse {

@@ -229,7 +229,7 @@ impl<'a> Subjects<'a> {
         if self.case.has_market() {
             self.collect(functions).await?;
         }
-        if matches!(self.case, Case::Cancel | Case::RunNow | Case::Resume | Case::Receiver) {
+        if matches!(self.case, Case::Cancel | Case::RunNow | Case::Move | Case::Resume | Case::Receiver) {
             // Nothing else ends the wait of their jobs.
             self.again(functions, false).await?;
         }
@@ -295,6 +295,9 @@ impl<'a> Subjects<'a> {
             }
             Case::RunNow => {
                 return json!({ "action": "run_now", "filter": { "state": "scheduled" }, "who": "faults", "why": "test" });
+            }
+            Case::Move => {
+                return json!({ "action": "move", "filter": { "destination": "misnamed" }, "who": "faults", "why": "test" });
             }
             Case::Pause => {
                 return json!({ "action": "pause", "destination": "news", "seconds": 60, "who": "faults", "why": "test" });

@@ -11,3 +11,11 @@ begin
     return query select part.job_id, part.outcome from tailcar_insert_parts(tailcar_full_id(parent_id), parts) as part;
 end
 $function$;
+
+-- The same with jsonb. tailcar_enqueue_parent says why the first argument is varchar.
+CREATE OR REPLACE FUNCTION tailcar_add_parts(parent_id character varying, parts jsonb)
+ RETURNS TABLE(job_id text, outcome text)
+ LANGUAGE sql
+AS $function$
+    select * from tailcar_outbox.tailcar_add_parts(parent_id::text, parts::json)
+$function$;

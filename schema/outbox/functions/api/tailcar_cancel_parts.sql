@@ -10,9 +10,10 @@ AS $function$
 declare
     id constant text collate "C" := tailcar_full_id(job_id);
 begin
-    -- This waits for those who are adding parts.
+    -- The second lock waits for those who are adding parts, and the first keeps others from joining them.
+    perform from job where job.job_id = id for no key update;
     perform from job_waiting where job_waiting.job_id = id for update;
-    return case when found then tailcar_cancel_parts_of(id, with_parent => false) end;
+    return case when found then tailcar_cancel_open_parts(array[id], with_parent => false) end;
 end
 $function$;
 

@@ -1,7 +1,8 @@
 -- Returns a job's state, progress, result and last error, all as of one instant, or nulls if there is no such job.
 --
 -- The progress is `done` of `total`. It is what the job's last step has reported, or else the sizes of its parts that have succeeded and
--- of all its parts. `steps` counts the checkpoints that it has committed.
+-- of all its parts. `steps` counts the checkpoints that it has committed. A parent without an error of its own has that of
+-- its newest dead part, at any depth.
 CREATE OR REPLACE FUNCTION tailcar_job_status(
     job_id text,
     OUT id text,
@@ -36,6 +37,18 @@ begin
     select * into last from job_step where job_step.job_id = wanted;
     steps := coalesce(last.step, 0);
     parts := tailcar_parts_of(wanted);
+    if parts is not null and error is null and state <> 'succeeded' then
+        select format('its %s part %s is dead of %s', dead.job_type, left(dead.job_id, 12), concat_ws(': ', dead.dead_reason, last_error))
+          into error
+          from unnest(tailcar_family(wanted)) as member
+         cross join lateral (select *
+                               from job_death as death
+                              where parent_id = member collate "C" and death.dead_reason <> 'STALE' and dismissed_at is null
+                              order by finished_at desc
+                              limit 1) as dead
+         order by finished_at desc
+         limit 1;
+    end if;
     if last.done is not null then
         -- The last step reports no progress, since it ends the job.
         done := case when state = 'succeeded' then coalesce(last.total, last.done) else last.done end;

@@ -9,7 +9,8 @@ declare
                                          'tailcar_turn_to_wake_in_group'::regclass, 'tailcar_turn_let_in'::regclass,
                                          'tailcar_group_note_by_writer'::regclass, 'outbox_unsent'::regclass,
                                          'tailcar_group_look_pkey'::regclass, 'tailcar_group_look_due'::regclass,
-                                         'tailcar_admission_pkey'::regclass, 'tailcar_admission_by_time'::regclass];
+                                         'tailcar_admission_pkey'::regclass, 'tailcar_admission_by_time'::regclass,
+                                         'job_part_note_by_writer'::regclass];
 begin
     return (select sum(pg_stat_get_xact_tuples_returned(name) - pg_stat_get_xact_tuples_fetched(name)) from unnest(scanned) as name)
            + pg_stat_get_xact_tuples_returned('tailcar_turn_changed'::regclass);

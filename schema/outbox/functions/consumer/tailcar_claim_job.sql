@@ -11,7 +11,8 @@
 --               belongs to has a newer generation, or it is the failure job of a job that has since been redriven.
 --   expired     The job was past its max_age, and this call has made it DEAD.
 --   exhausted   The job had no attempt left, and this call has made it DEAD.
---   finished    The job had already succeeded or died, or an operator has deleted it.
+--   finished    The job had already succeeded or died, or an operator has deleted it. Or this call has cancelled it, as a
+--               part that its parent's cancellation had missed.
 --   superseded  The message is of an older generation than the job.
 --   unmatched   This destination has no such job, or the job has not reached the message's generation.
 --
@@ -37,6 +38,7 @@ declare
     paused   constant timestamptz := (select paused_until from lane where destination = queue collate "C" and paused_until > now());
     its      outbox;
     has_turn boolean;
+    ancestor text;
     limits   record;
     dead     job_death;
     result   tailcar_answer;
@@ -55,18 +57,26 @@ begin
           where job_id = id collate "C" and sent_at is null and (lease_until > now()) is not true;
     end loop;
     if its.job_id is null then
-        -- A read without a lock can tell why, since a job's destination never changes and its generation only rises.
+        -- A read without a lock can tell why, since a job's generation only rises, and does so whenever its destination changes.
         select case when redrive_generation > generation then 'superseded' when finished_at is not null then 'finished' else 'held' end,
                case when lease_until > now() and redrive_generation = generation then greatest(lease_until, paused) - now() end,
                turn_group is not null and status <> 'CLAIMED'
           into result.answer, result.wait, has_turn
           from tailcar_job_detail
-         where job_id = id collate "C" and (destination = queue collate "C" and redrive_generation >= generation) is true;
+         where job_id = id collate "C"
+           and (destination = queue collate "C" and redrive_generation = generation or redrive_generation > generation) is true;
         if not found then
             result.answer := case when tailcar_was_deleted(id) then 'finished' else 'unmatched' end;
         elsif result.answer = 'held' and has_turn then
             perform tailcar_lapse(id);
         end if;
+        return result;
+    end if;
+
+    ancestor := tailcar_cancelled_ancestor(its.parent_id);
+    if ancestor is not null then
+        perform tailcar_cancel_strays(ancestor);
+        result.answer := case when exists (select from outbox where job_id = its.job_id) then 'held' else 'finished' end;
         return result;
     end if;
 
@@ -110,7 +120,7 @@ begin
                attempt_count    = attempt_count + 1,
                max_attempts     = its.max_attempts,
                max_age          = its.max_age,
-               claimed_by       = tailcar_claim_token(),
+               claimed_by       = tailcar_claim_token(job_id),
                lease_until      = now() + lease,
                unrunnable_count = case when status <> 'CLAIMED' then unrunnable_count end,
                is_taken         = is_taken or is_take,

@@ -12,7 +12,7 @@ begin
         update outbox
            set status        = 'CLAIMED',
                attempt_count = 1,
-               claimed_by    = tailcar_claim_token(),
+               claimed_by    = tailcar_claim_token(job_id),
                lease_until   = now() + lease,
                is_taken      = is_taken or is_take,
                send_round    = send_round + is_take::integer,
@@ -27,6 +27,7 @@ begin
            and next_attempt_at <= now()
            and (enqueued_at + max_age <= now()) is not true
            and case when has_window and tailcar_has_newer_window(job_id) then false
+                    when tailcar_cancelled_ancestor(parent_id) is not null then false
                     when (select true from tailcar_limits_from_type(job_type, attempt_count, max_attempts, max_age,
                                                                     awaits_max_attempts, awaits_max_age)) then false
                     when turn_group is null then not exists (select from tailcar_limit where destination = queue collate "C" and is_limited)

@@ -34,6 +34,10 @@ declare
     -- An unrunnable job waits a second longer each time, so that a canary among many workers gets its jobs soon. This many waits add
     -- up to an hour. They are counted and not timed, so that a backlog, a pause or an outage uses up none.
     unrunnable_max constant integer := 85;
+    -- A handler whose transaction was idle for too long has probably waited for another service. It would repeat that call in each
+    -- attempt, and never commit. One slow answer may be bad luck, so the job dies only at this many in a row.
+    idle_max constant integer := 3;
+    was_idle constant boolean := ((kind, reason) = ('transient', 'IDLE_TRANSACTION')) is true;
     held       outbox;
     known      tailcar_job_type;
     treated_as text;
@@ -55,6 +59,14 @@ begin
             held.unrunnable_since := clock_timestamp();
         end if;
         held.unrunnable_count := held.unrunnable_count + 1;
+    end if;
+
+    if was_idle and (held.attempt_count >= held.max_attempts or coalesce(declared_attempts, known.max_attempts) = 1
+                     or idle_max - 1 = (select count(*)
+                                          from job_failure as failure
+                                         where (failure.job_id, failure.redrive_generation) = (held.job_id, held.redrive_generation)
+                                           and failure.attempt > held.attempt_count - idle_max and failure.was_idle)) then
+        kind := 'permanent';
     end if;
 
     treated_as := case

@@ -49,7 +49,7 @@ begin
         outcome := 'dead';
         return;
     elsif counts then
-        perform tailcar_keep_failure(held, error);
+        perform tailcar_keep_failure(held, error, (kind, reason) is not distinct from ('transient', 'IDLE_TRANSACTION'));
     end if;
 
     due := clock_timestamp() + delay;

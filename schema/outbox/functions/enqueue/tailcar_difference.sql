@@ -33,11 +33,13 @@ begin
             when job.job_type <> job_type collate "C" then 'TYPE'
             when job.payload <> payload then 'PAYLOAD'
             -- A destination that comes from the job type is not compared, since the type may have had another when the job was written.
-            when job.destination <> coalesce(destination, (select job_type where not exists (
-                     select from tailcar_job_type as known where known.job_type = job_type collate "C"))) collate "C" then 'DESTINATION'
+            when coalesce(destination, (select job_type where not exists (
+                     select from tailcar_job_type as known where known.job_type = job_type collate "C"))) collate "C"
+                 not in (job.destination, coalesce(first.moved_from, job.destination)) then 'DESTINATION'
             when (job.dataset, job.window_start, job.window_generation)
                  is distinct from (dataset collate "C", window_start, window_generation) then 'WINDOW'
-            when job.requested_at is not null and job.group_name is distinct from group_name collate "C" then 'GROUP'
+            when job.requested_at is not null and job.group_name is distinct from group_name collate "C"
+                 and (first.has_inherited_group and group_name is null) is not true then 'GROUP'
             when job.dead_reason = 'CANCELLED' and job.is_cancelled_by_service then 'CANCELLED'
             when job.requested_at is not null and not exists (
                 select
@@ -51,6 +53,7 @@ begin
                  where due_at between instant - slack and instant + slack) then 'TIME'
         end
           from tailcar_job_detail as job
+          join job as first on first.job_id = job.job_id
          where job.job_id = id collate "C");
 end
 $function$;

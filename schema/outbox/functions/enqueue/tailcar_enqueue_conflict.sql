@@ -12,7 +12,7 @@ begin
             when 'CANCELLED' then ' was cancelled: call tailcar_reschedule_job to restore it'
             when 'TIME' then ' already exists for another time: call tailcar_reschedule_job if it is still waiting, or use another key'
             when 'PARENT' then ' already exists, but not under this parent: add the parent''s key to its key, or give it none'
-            when 'PARTS' then ' already exists without parts: use another key'
+            when 'PARTS' then ' already exists with other parts, or with none: use another key'
             else pg_catalog.format(' already exists with another %s: add the value that differs to its key', lower(difference))
         end,
         constraint = 'tailcar_job_conflict',

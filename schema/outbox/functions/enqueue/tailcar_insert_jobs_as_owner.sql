@@ -2,7 +2,8 @@
 -- from that job (see tailcar_difference). A null destination, max_attempts or max_age comes from the job type.
 --
 -- The arrays have an element for each job, and one that would have only nulls may be null. `extras` has what few jobs need: an object
--- with any of `artifact`, `window`, `unset_fields`, `parent_id` and `size`.
+-- with any of `artifact`, `window`, `unset_fields`, `parent_id` and `size`. A part without a group takes its parent's, if they
+-- share a destination.
 CREATE OR REPLACE FUNCTION tailcar_insert_jobs_as_owner(
     job_ids text[],
     job_types text[],
@@ -39,15 +40,21 @@ begin
     with written as (
         insert into job (job_id, job_type, destination, payload, payload_bytes, unset_fields, job_key, group_name, ordering_key,
                          trace_header, requested_at, requested_delay, artifact_key, artifact_offset, artifact_length,
-                         dataset, window_start, window_generation, parent_id, part_size)
+                         dataset, window_start, window_generation, parent_id, part_size, has_inherited_group)
         select id, type, coalesce(queue, tailcar_destination_of(type)), payload,
                case when not tailcar_payload_is_small(payload) then tailcar_payload_bytes(payload) end, extra -> 'unset_fields',
-               left(key, 256), group_name, ordering_key, trace_header,
+               left(key, 256), coalesce(group_name, inherited), ordering_key, trace_header,
                coalesce(tailcar_due_at(run_at), clock_timestamp()), tailcar_due_at(run_at) - clock_timestamp(),
                extra #>> '{artifact, key}', (extra #>> '{artifact, offset}')::bigint, (extra #>> '{artifact, length}')::bigint,
                extra #>> '{window, dataset}', (extra #>> '{window, start}')::timestamptz, (extra #>> '{window, generation}')::integer,
-               extra ->> 'parent_id', case when extra ? 'parent_id' then coalesce((extra ->> 'size')::bigint, 1) end
-          from (select *
+               extra ->> 'parent_id', case when extra ? 'parent_id' then coalesce((extra ->> 'size')::bigint, 1) end,
+               case when inherited is not null then true end
+          from (select *,
+                       case when group_name is null and extra ? 'parent_id' then (
+                            select case when parent.destination = coalesce(queue, tailcar_destination_of(type)) collate "C" then parent.group_name end
+                              from job as parent
+                             where parent.job_id = (extra ->> 'parent_id') collate "C" and parent.group_name is not null)
+                       end as inherited
                   from unnest(job_ids, job_types, destinations, payloads, keys, run_ats, ordering_keys, trace_headers, group_names, extras)
                        with ordinality as asked (id, type, queue, payload, key, run_at, ordering_key, trace_header, group_name, extra, place)
                  order by id collate "C", place) as sorted -- so that overlapping calls do not deadlock

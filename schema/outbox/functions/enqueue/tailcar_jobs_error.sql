@@ -34,8 +34,9 @@ begin
                    when not fields ? key then format('unknown field %s', to_json(left(key, 100)))
                    when json_typeof(value) in (fields ->> key, 'null') then null
                    when jsonb_typeof(fields -> key) = 'string' then format('%s must be a JSON %s', key, fields ->> key)
+                   when key = 'size' and value::text = '0' then null
                    when case when value::text ~ '^[1-9][0-9]{0,12}$' then value::text::jsonb > fields -> key else true end
-                       then format('%s must be a whole number from 1 to %s', key, fields -> key)
+                       then format('%s must be a whole number from %s to %s', key, (key <> 'size')::integer, fields -> key)
                end) as checked (problem)
          where problem is not null
          limit 1;

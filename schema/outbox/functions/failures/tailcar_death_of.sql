@@ -1,5 +1,5 @@
 -- Builds the row in job_death for a job that leaves the outbox at `moment`. tailcar_record_death explains `error` and by_service, and
--- tailcar_cancel_parts_of with_parent.
+-- tailcar_cancel_open_parts with_parent.
 CREATE OR REPLACE FUNCTION tailcar_death_of(
     its outbox,
     reason text,

@@ -1,5 +1,5 @@
 -- Moves a job from the outbox to job_death, whatever it has died of, and enqueues its failure job if its type declares one. The
--- caller must have locked the row `its`. A null `error` keeps the job's last one. tailcar_cancel_parts_of has a short cut for many jobs.
+-- caller must have locked the row `its`. A null `error` keeps the job's last one. tailcar_cancel_open_parts has a short cut for many jobs.
 --
 -- by_service is given only for a cancellation, and says whether the service has asked for it. Nobody misses a cancelled or a STALE
 -- job, so neither counts as a failure.

@@ -35,6 +35,7 @@ declare
     wasted   bigint;
     stored   tailcar_bookmark;
     mark     tailcar_bookmark;
+    seen     pg_snapshot;
     until    timestamptz;
     woken    integer;
     notes    record;
@@ -59,15 +60,6 @@ begin
     end if;
     -- The steps below read the turns and notes that these triggers write, so they must not wait for the commit.
     set constraints job_lines_up, job_leaves_line immediate;
-    if exists (select from job_part_note where destination = queue) then
-        perform tailcar_release_parents(queue);
-    end if;
-    if rule.applied_until < 'infinity' then
-        perform tailcar_apply_limit(rule, moment);
-        wait := '0';
-        return;
-    end if;
-
     wasted := tailcar_wasted_reads();
     stored := tailcar_bookmark_of(queue);
     mark := stored;
@@ -77,6 +69,23 @@ begin
         mark := tailcar_blank_bookmark(queue);
         mark.bookmark_id := stored.bookmark_id;
     end if;
+
+    seen := pg_current_snapshot();
+    if not tailcar_release_parents(mark) then
+        seen := null;
+    end if;
+    -- The notes of a parent that was moved here still go to its first destination, which may have no host.
+    if has_parents then
+        perform tailcar_release_parents(tailcar_bookmark_of(moved_from))
+           from (select distinct moved_from from job_waiting where destination = queue and moved_from is not null offset 0) as former
+          where pg_try_advisory_xact_lock(hashtext('tailcar_admit'), hashtext(moved_from));
+    end if;
+    if rule.applied_until < 'infinity' then
+        perform tailcar_apply_limit(rule, moment);
+        wait := '0';
+        return;
+    end if;
+
     -- A bookmark lets the searches by time skip the dead index entries of the past, but some dead entries lie in the
     -- future. For example, tailcar_turn.wake_at of a waiting job is the time at which it would expire, and that entry
     -- stays behind once the job has run. So while a bookmark is needed, the searches below look only one second ahead.
@@ -104,7 +113,7 @@ begin
     woken := tailcar_wake(queue, null, 1000, mark.wakes_from, moment);
 
     notes := tailcar_take_notes(mark, moment);
-    mark.notes_seen := notes.seen;
+    mark.notes_seen := case when notes.has_all then seen end;
     mark.taken_by := pg_current_xact_id_if_assigned();
     if cardinality(notes.ended) > 0 then
         perform tailcar_refund(queue, notes.ended);
@@ -132,7 +141,7 @@ begin
     next := least(next, case when woken = 0 and wakes <= moment then moment + interval '100 ms' else wakes end,
                   nullif(until, 'infinity'));
     perform tailcar_keep_bookmarks(rule, stored, mark, served, notes.noted, tailcar_wasted_reads() - wasted, moment);
-    wait := case when not may_send or notes.seen is null then '0'
+    wait := case when not may_send or not notes.has_all then '0'
                  when exists (select from tailcar_new_notes(mark)) then '0'
                  else next - clock_timestamp()
             end;

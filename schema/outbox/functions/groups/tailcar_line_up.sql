@@ -23,8 +23,10 @@ begin
     select destination, turn_group, job_type, enqueued_at, standing,
            case when standing = 'waiting' then enqueued_at + max_age when is_parked then greatest(next_attempt_at, enqueued_at) end,
            -- A job that comes under a limit only after its commit keeps the position that it had.
-           case when tg_op = 'UPDATE' then sequence end, status = 'PENDING', step > 0
-      into turn.destination, turn.group_name, turn.job_type, turn.enqueued_at, turn.state, turn.wake_at, turn.place, is_new, turn.has_steps
+           case when tg_op = 'UPDATE' then sequence end, status = 'PENDING',
+           step > 0 or parent_id is not null and (select has_inherited_group from job where job_id = id)
+      into turn.destination, turn.group_name, turn.job_type, turn.enqueued_at, turn.state, turn.wake_at, turn.place, is_new,
+           turn.is_irreplaceable
       from outbox
      cross join lateral (select tailcar_turn_state(outbox, clock_timestamp())) as derived (standing)
      where job_id = id and turn_group is not null;
@@ -44,12 +46,14 @@ begin
         if tg_op <> 'INSERT' then
             select * into former from tailcar_turn where job_id = id;
         end if;
-        insert into tailcar_turn as known (job_id, destination, group_name, job_type, place, state, enqueued_at, wake_at, has_steps)
+        insert into tailcar_turn as known (job_id, destination, group_name, job_type, place, state, enqueued_at, wake_at,
+                                           is_irreplaceable)
         values (id, turn.destination, turn.group_name, turn.job_type, coalesce(turn.place, nextval('tailcar_order_seq')), turn.state,
-                turn.enqueued_at, turn.wake_at, turn.has_steps is true)
+                turn.enqueued_at, turn.wake_at, turn.is_irreplaceable is true)
             on conflict (job_id) do update
            set (state, enqueued_at, wake_at, changed_by) = (excluded.state, excluded.enqueued_at, excluded.wake_at, default),
-               (counted_at, group_counted_at, has_lapsed, has_steps) = (null, null, false, excluded.has_steps),
+               (counted_at, group_counted_at, has_lapsed) = (null, null, false),
+               is_irreplaceable = known.is_irreplaceable or excluded.is_irreplaceable,
                admitted_at = case when is_new is not true then known.admitted_at end;
     end if;
 

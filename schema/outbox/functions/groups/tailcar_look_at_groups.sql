@@ -42,13 +42,13 @@ begin
         select name, mark, pause.job_id as paused_by, pause.wake_at as paused_until, running.free, running.job_id as full_by,
                next.job_ids, next.quiet_at,
                (select due_at from tailcar_timed_turns(queue, name, (mark).timed_from) limit 1) as due_at,
-               -- A job that has committed a step cannot be replaced, so a newer one waits for it.
+               -- A newer job waits for one that it cannot replace.
                case when (rule.in_order and name <> '' or is_debounced) and next.place is not null
                     then (select earlier.job_id
                             from (values ('retrying'), ('pausing'), ('dead')) as holding (state)
                            cross join lateral (select job_id, place
                                                  from tailcar_turns(queue, name, holding.state, (mark).held)
-                                                where rule.in_order or has_steps and holding.state <> 'dead'
+                                                where rule.in_order or is_irreplaceable and holding.state <> 'dead'
                                                 limit 1) as earlier
                            where earlier.place < next.place
                            order by earlier.place
@@ -83,10 +83,10 @@ begin
                                -- The jobs of a type that the limit does not replace all run, the oldest first. Such a type
                                -- queues again after each retry, or one whose jobs keep returning would starve the others.
                                from (select case when job_type = any(rule.replaces)
-                                                 then coalesce(min(place) filter (where has_steps), max(place))
+                                                 then coalesce(min(place) filter (where is_irreplaceable), max(place))
                                                  else min(place)
                                             end,
-                                            case when job_type = any(rule.replaces) and not bool_or(has_steps)
+                                            case when job_type = any(rule.replaces) and not bool_or(is_irreplaceable)
                                                  then least(max(enqueued_at) + rule.quiet, min(enqueued_at) + rule.at_most)
                                                  else least(greatest(min(enqueued_at), max(let_in_at)), moment)
                                             end

@@ -35,7 +35,9 @@ begin
                                            and job_type = turn.job_type
                                          order by place desc
                                          limit most) as earlier
-                    where turn.job_id = newest and turn.job_type = any(job_types));
+                    where turn.job_id = newest and turn.job_type = any(job_types)
+                      -- Such a job is chosen for being the oldest, and stands for no other.
+                      and not turn.is_irreplaceable);
     select count(tailcar_record_death(replaced, 'STALE', 'replaced by job ' || newest)),
            min((replaced).unrunnable_since) filter (where (replaced).unrunnable_count is not null)
       into merged, since

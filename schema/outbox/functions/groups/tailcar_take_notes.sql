@@ -1,13 +1,13 @@
 -- Deletes up to 10,000 of a destination's rows in tailcar_group_note, and returns what they report. `noted` has the groups that
 -- have changed. `ended` has the notes of jobs that were admitted under a rate and no longer are. wake_at is the earliest time at
--- which any of the changed jobs must be woken. `seen` is the snapshot in which the notes were read, or null if more may be left.
+-- which any of the changed jobs must be woken. has_all is false if more notes may be left.
 CREATE OR REPLACE FUNCTION tailcar_take_notes(
     mark tailcar_bookmark,
     moment timestamp with time zone,
     OUT noted tailcar_group_look[],
     OUT ended tailcar_group_note[],
     OUT wake_at timestamp with time zone,
-    OUT seen pg_snapshot
+    OUT has_all boolean
 )
  RETURNS record
  LANGUAGE plpgsql
@@ -22,8 +22,8 @@ begin
                    from taken
                   group by group_name),
            array(select row(taken.*)::tailcar_group_note from taken where is_unused is not null),
-           min(taken.wake_at), case when count(*) < most then pg_current_snapshot() end
-      into noted, ended, wake_at, seen
+           min(taken.wake_at), count(*) < most
+      into noted, ended, wake_at, has_all
       from taken;
 end
 $function$;

@@ -32,7 +32,7 @@ begin
     perform from job_waiting where job_waiting.job_id = id for update;
     if found then
         was := 'waiting';
-        perform tailcar_stop_waiting(array[id]), tailcar_cancel_parts_of(id, with_parent => true), tailcar_note_parts(id);
+        perform tailcar_stop_waiting(array[id]), tailcar_cancel_open_parts(array[id], with_parent => true), tailcar_note_parts(id);
     end if;
     select * into its from outbox where outbox.job_id = id for update;
     if found then

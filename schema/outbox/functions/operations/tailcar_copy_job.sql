@@ -110,12 +110,15 @@ begin
              where job_id = copy_id collate "C";
             insert into job_artifact (job_id, artifact_key) select copy_id, original.artifact_key where original.artifact_key is not null;
         end if;
+        update job
+           set has_inherited_group = true
+         where job_id = copy_id collate "C" and (select has_inherited_group from job where job_id = original.job_id);
         perform tailcar_replace_part(id, copy_id) where parent is not null;
         -- The copy does the work of a part that was cancelled with its parent, so restoring the parent must not repeat that.
         update job_death set is_cancelled_with_parent = false where job_id = original.job_id and is_cancelled_with_parent;
         insert into job_parent
         select copy_id, coalesce(moved_to, destination), depth, counts_dead, released_at, parts, succeeded, dead, holding, cancelled, size,
-               size_done
+               size_done, parent, null, coalesce(original_id, job_id)
           from job_parent
          where job_id = original.job_id;
         if found then

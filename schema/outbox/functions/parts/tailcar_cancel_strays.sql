@@ -6,13 +6,10 @@ CREATE OR REPLACE FUNCTION tailcar_cancel_strays(id text)
  SET lock_timeout TO '50ms'
 AS $function$
 begin
-    -- With notes left, the counts that have led here are incomplete. The lock keeps the parent from being restored meanwhile.
-    perform from job_death
-      where job_id = id collate "C"
-        and (select true from job_part_note where (destination, parent_id) = (job_death.destination, job_death.job_id) limit 1) is null
-        for share;
+    -- The update keeps the parent from being restored meanwhile, and makes a restore fail whose snapshot would miss these parts.
+    update job_death set is_cancelled_with_parent = is_cancelled_with_parent where job_id = id collate "C";
     if found then
-        perform tailcar_cancel_parts_of(id, with_parent => true);
+        perform tailcar_cancel_open_parts(array[id], with_parent => true);
     end if;
 exception when lock_not_available then
     perform tailcar_note_parts(id);

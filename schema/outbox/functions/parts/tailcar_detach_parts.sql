@@ -6,6 +6,7 @@ AS $function$
 begin
     update job set (parent_id, part_size) = (null, null) where job_id = any(job_ids collate "C");
     update outbox set (parent_id, part_size) = (null, null) where job_id = any(job_ids collate "C");
+    update job_parent set parent_id = null where job_id = any(job_ids collate "C");
     update job_death set parent_id = null where job_id = any(job_ids collate "C");
 end
 $function$;

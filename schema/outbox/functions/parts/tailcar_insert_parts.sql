@@ -2,7 +2,8 @@
 -- `parent`, the jobs become its parts. The caller must have validated the other fields.
 --
 -- A part that conflicts raises an error unless it has ignore_conflict, since its parent would run without it. Beside the differences of
--- tailcar_difference there are PARENT, if the key's job is no part of this parent, and PARTS, if that job is no parent.
+-- tailcar_difference there are PARENT, if the key's job is no part of this parent, and PARTS, if that job was first
+-- enqueued with other parts, or is no parent.
 CREATE OR REPLACE FUNCTION tailcar_insert_parts(parent text, jobs json)
  RETURNS TABLE(job_id text, outcome text, difference text)
  LANGUAGE plpgsql
@@ -21,7 +22,7 @@ declare
     sizes     bigint := 0;
 begin
     if parent is not null then
-        if not tailcar_hold_parent(parent) then
+        if not tailcar_is_own_parent(parent) and not tailcar_hold_parent(parent) then
             perform tailcar_reject_job(format('no part can be added to job %s: %s', left(parent, 64), case
                 when tailcar_job_state(parent) is null then 'there is no such job'
                 when not exists (select from job_parent where job_id = parent collate "C") then 'it was not enqueued with parts'
@@ -39,14 +40,22 @@ begin
     loop
         perform tailcar_reject_job(case
             when asked.size is not null and parent is null then 'only a part has a size'
-            when asked.size not between 1 and 1000000000000 then 'size must be a whole number from 1 to 1000000000000'
+            when asked.size not between 0 and 1000000000000 then 'size must be a whole number from 0 to 1000000000000'
             when asked.dead_parts not in ('hold', 'count') then 'dead_parts must be ''hold'' or ''count'''
             when asked.dead_parts = 'count' and asked.parts is null then 'dead_parts applies only to a job with parts'
         end);
 
         if asked.outcome = 'KNOWN' then
-            select case when parent is not null and parent_id is distinct from parent collate "C" then 'PARENT'
-                        when asked.parts is not null and not exists (select from job_parent where job_id = job.job_id) then 'PARTS'
+            -- A part that a copy has replaced stays known, but not to a later parent with the same key.
+            select case when parent is not null and parent_id is distinct from parent collate "C"
+                             and (former_parent_id = parent collate "C"
+                                  and created_at >= (select created_at from job where job_id = parent collate "C")) is not true
+                            then 'PARENT'
+                        when asked.parts is not null
+                             and not exists (select from job_parent
+                                              where job_id = job.job_id
+                                                and (parts_digest is null or parts_digest = tailcar_parts_digest(asked.parts)))
+                            then 'PARTS'
                    end
               into asked.difference
               from job
@@ -65,8 +74,9 @@ begin
             if above.depth >= depth_max then
                 perform tailcar_reject_job(format('parts are nested more than %s levels deep', depth_max));
             end if;
-            insert into job_parent (job_id, destination, depth, counts_dead)
-            select job_id, destination, coalesce(above.depth, 0) + 1, asked.dead_parts is not distinct from 'count'
+            insert into job_parent (job_id, destination, depth, counts_dead, parent_id, parts_digest)
+            select job_id, destination, coalesce(above.depth, 0) + 1, coalesce(asked.dead_parts = 'count', above.counts_dead, false), parent,
+                   case when job_key is not null then tailcar_parts_digest(asked.parts) end
               from job
              where job_id = asked.id collate "C";
             perform tailcar_start_waiting(asked.id);
@@ -78,7 +88,8 @@ begin
         return next;
     end loop;
 
-    if above.counts_dead and exists (
+    -- A nested parent may only have inherited counts_dead, which is no mistake of its writer.
+    if above.counts_dead and (select counts_dead from job_parent where job_id = above.parent_id) is not true and exists (
         select
           from json_to_recordset(jobs) as part (job_type text, destination text)
           join tailcar_limit as rule

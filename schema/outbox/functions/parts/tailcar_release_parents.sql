@@ -1,19 +1,25 @@
--- Adds the notes of a destination's parents to their counts, and releases those whose parts have all ended. Only tailcar_admit calls
--- it, so no two calls overlap. It waits for nobody: a parent that is locked gets a new note, and so another look.
-CREATE OR REPLACE FUNCTION tailcar_release_parents(queue text)
- RETURNS void
+-- Adds the notes of the destination whose bookmark is `mark` to their parents' counts, and releases the parents whose parts have all
+-- ended. Returns whether it has taken all notes. Only tailcar_admit calls it, so no two calls overlap. It waits for nobody: a parent
+-- that is locked gets a new note, and so another look.
+CREATE OR REPLACE FUNCTION tailcar_release_parents(mark tailcar_bookmark)
+ RETURNS boolean
  LANGUAGE plpgsql
 AS $function$
 declare
     notes_max constant integer := 10000;
+    places    constant tid[] := array(select row_id from tailcar_new_part_notes(mark) limit notes_max);
+    has_all   boolean;
     ended     text[];
     unended   text[];
     locked    text[];
     released  text[];
 begin
+    if places = '{}' then
+        return true;
+    end if;
     with taken as (
         delete from job_part_note
-         where ctid = any(array(select ctid from job_part_note where destination = queue limit notes_max for update skip locked))
+         where ctid = any(array(select ctid from job_part_note where ctid = any(places) for update skip locked))
         returning *
     ), counted as (
         update job_parent as its
@@ -28,12 +34,14 @@ begin
         returning job_id, its.succeeded + its.dead + its.cancelled = its.parts and (counts_dead or its.holding = 0) as has_ended,
                   (select true from job_waiting where job_id = its.job_id) as is_waiting
     )
-    select array_agg(job_id) filter (where has_ended and is_waiting), array_agg(job_id) filter (where not has_ended and is_waiting is null)
-      into ended, unended
+    select array_agg(job_id) filter (where has_ended and is_waiting), array_agg(job_id) filter (where not has_ended and is_waiting is null),
+           (select count(*) = cardinality(places) and count(*) < notes_max from taken)
+      into ended, unended, has_all
       from counted;
-    perform tailcar_cancel_strays(id) from unnest(unended) as id;
+    -- With notes left, the counts are incomplete.
+    perform tailcar_cancel_strays(id) from unnest(unended) as id where not exists (select from tailcar_notes_of(id, mark));
     if ended is null then
-        return;
+        return has_all;
     end if;
 
     locked := array(select job_id from job_waiting where job_id = any(ended) for update skip locked);
@@ -43,11 +51,12 @@ begin
     released := array(select job_id
                         from job_waiting
                        where job_id = any(locked) and (is_ready or current_setting('transaction_isolation') like 'read %')
-                         and (select true from job_part_note where (destination, parent_id) = (queue, job_id) limit 1) is null);
+                         and (select true from tailcar_notes_of(job_id, mark) limit 1) is null);
     update job_parent set released_at = clock_timestamp() where job_id = any(released);
     if tailcar_stop_waiting(released) < cardinality(ended) then
         update job_waiting set is_ready = true where job_id = any(locked);
         perform tailcar_note_parts(id) from unnest(ended) as id;
     end if;
+    return has_all;
 end
 $function$;

@@ -14,6 +14,7 @@ begin
     update job set (parent_id, part_size) = (original.parent_id, original.part_size) where job_id = copy_id collate "C";
     update outbox set (parent_id, part_size) = (original.parent_id, original.part_size) where job_id = copy_id collate "C";
     perform tailcar_detach_parts(array[id]);
+    update job set former_parent_id = original.parent_id where job_id = id collate "C";
     -- The trigger of job_death has taken a death out of the counts.
     perform tailcar_note_parts(original.parent_id, succeeded => -1, size_done => -original.part_size)
        from job_success

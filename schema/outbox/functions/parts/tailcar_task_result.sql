@@ -1,7 +1,7 @@
 -- Returns what Django's get_result shows of a task, as a JSON object, or null if there is no such task. A writer may not read the
 -- payloads of other jobs, so the job must look like a task: its type is a dotted path, and its payload has only args and kwargs.
 --
--- Only the start of a job's last attempt is stored, in its claim's token. For an attempt that has failed, its end stands in.
+-- A claim's token holds the start of its attempt. 0.2 stored none for an attempt that has failed, so its end stands in.
 CREATE OR REPLACE FUNCTION tailcar_task_result(result_id text)
  RETURNS json
  LANGUAGE plpgsql
@@ -30,7 +30,7 @@ begin
                       tailcar_claimed_ms(step.claimed_by) / 1000.0) as claims (of_job, of_step)
          cross join lateral (
                select coalesce(json_agg(error order by redrive_generation, attempt), '[]'),
-                      date_part('epoch', min(failed_at)), date_part('epoch', max(failed_at))
+                      date_part('epoch', min(coalesce(started_at, failed_at))), date_part('epoch', max(coalesce(started_at, failed_at)))
                  from job_failure
                 where job_failure.job_id = id) as failures (errors, first_at, last_at)
          where job.job_id = id and job.job_type like '%.%'

@@ -14,7 +14,10 @@ CREATE OR REPLACE FUNCTION tailcar_due_destinations(queues text[], recent interv
 AS $function$
 declare
     names    constant text[] collate "C" := queues;
+    -- While parts keep ending, their notes are added in batches.
+    batched  constant timestamptz := now() - interval '100 ms';
     paused   text[];
+    moved_to text[];
     changing text[];
     marked   text[];
     unmarked text[];
@@ -24,8 +27,9 @@ begin
     -- whatever the statistics say.
     select array(select destination from lane where destination = any(names) and paused_until > now()),
            array(select destination from tailcar_limit where destination = any(names) and applied_until < 'infinity'),
+           array(select distinct destination from job_waiting where destination = any(names) and moved_from is not null),
            array_agg(name) filter (where is_marked), array_agg(name) filter (where is_marked is null)
-      into paused, changing, marked, unmarked
+      into paused, changing, moved_to, marked, unmarked
       from (select name, (select true from tailcar_bookmark where destination = name order by bookmark_id desc limit 1) as is_marked
               from unnest(names) as name
             offset 0) as asked;
@@ -44,8 +48,9 @@ begin
         select array_agg(name)
           from unnest(names) as name
          where name = any(changing)
-            -- While parts keep ending, their notes are added in batches.
-            or (select true from job_part_note where destination = name and noted_at < now() - interval '100 ms' limit 1)
+            or case when name = any(marked) or name = any(moved_to) then tailcar_has_part_notes(name, batched)
+                    else (select true from job_part_note where destination = name and noted_at < batched limit 1)
+               end
             or name <> all(paused)
                and (select true
                       from tailcar_messages

@@ -32,7 +32,7 @@ begin
         -- is due. A paused destination's future values of wake_at do not count, since no job could start then.
         if can_take and (rule.applied_until < 'infinity'
                          or exists (select from tailcar_new_notes(mark))
-                         or exists (select from job_part_note where destination = queue)
+                         or tailcar_has_part_notes(queue, 'infinity')
                          or (select true
                                from tailcar_turn
                               where destination = queue

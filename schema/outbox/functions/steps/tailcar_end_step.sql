@@ -1,8 +1,8 @@
 -- Stores a step's checkpoint, and makes the job due again as if it were new, with a new message. The claim ends, so its step cannot
 -- commit twice. A host may claim the job again at once, which withdraws that message.
 --
--- The job's age starts again, so only one that stops advancing becomes old. It no longer expires. In a group it keeps its turn, but under
--- a rate it has to be admitted again.
+-- The job's age starts again if its checkpoint or its progress has changed, so only one that stops advancing becomes old. It no longer
+-- expires. In a group it keeps its turn, but under a rate it has to be admitted again.
 CREATE OR REPLACE FUNCTION tailcar_end_step(id text, holder uuid, checkpoint jsonb, done bigint, total bigint)
  RETURNS void
  LANGUAGE plpgsql
@@ -19,7 +19,12 @@ begin
     end if;
     update outbox
        set step = step + 1,
-           (status, claimed_by, lease_until, enqueued_at, next_attempt_at) = ('PENDING', null, null, moment, now()),
+           (status, claimed_by, lease_until, next_attempt_at) = ('PENDING', null, null, now()),
+           enqueued_at = case when (select checkpoint = $3 and ($4 is null or (done, total) is not distinct from ($4, $5))
+                                      from job_step
+                                     where job_id = outbox.job_id) then enqueued_at
+                              else moment
+                         end,
            (max_age, awaits_max_age) = (null, false),
            (attempt_count, blocked_count, deferred_count, requeue_count, return_count) = (0, 0, 0, 0, 0),
            (last_ending, last_error, unrunnable_count, unrunnable_since) = (null, null, null, null),

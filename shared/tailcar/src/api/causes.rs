@@ -239,6 +239,10 @@ pub fn advice(reason: &str, error: Option<&str>) -> &'static str {
             "Its type states no timeout, and its handler ran past the worker's default. If it is a long job, state a timeout. \
              Otherwise find the call that hangs. Then redrive."
         }
+        "IDLE_TRANSACTION" => {
+            "Its handler kept the transaction idle until PostgreSQL ended it. Move the slow call out of the transaction, or in \
+             Python state a longer timeout. Then redrive."
+        }
         "TRANSACTION_ENDED" => {
             "Its handler committed or rolled back, and any rows that it committed remain. Fix the handler and undo those writes, \
              or a redrive will repeat them. Then redrive."

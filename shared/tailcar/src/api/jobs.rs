@@ -161,8 +161,12 @@ impl JobList {
                       from ((select job_id, payload from tailcar_outbox.job
                               where $4::text is null and job_id > $1 order by job_id limit (select $2::bigint))
                             union all
-                            (select job_id, case when $5 then payload end from tailcar_outbox.job
-                              where parent_id = $4 and job_id > $1 order by job_id limit (select $2::bigint))) as job
+                            (select job_id, case when $5 then (select payload from tailcar_outbox.job where job_id = part.job_id) end
+                               from unnest(tailcar_outbox.tailcar_family($4)) as member
+                              cross join lateral (select job_id from tailcar_outbox.job
+                                                   where parent_id = member collate "C" and job_id > $1
+                                                   order by job_id limit (select $2::bigint)) as part
+                              order by job_id limit (select $2::bigint))) as job
                     window so_far as (rows unbounded preceding)) as read
              where jobs = $2 or bytes >= $3
              limit 1

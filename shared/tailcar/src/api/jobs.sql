@@ -3,7 +3,7 @@
 -- $1 the index to read, once for each destination in $2; $3 $4 the range of keys or ids, or $5 the ids;
 -- $6 $7 $10 $12 the state, destination, type and group to keep, and $11 any spellings of a text that a job must have;
 -- $8 the most rows to read, and $9 to return; $13 the time before which finished jobs are read; $14 the parent whose
--- parts to keep.
+-- parts to keep, at any depth.
 --
 -- The last row that may be read is returned even if it does not match, to show that the scan was cut short.
 -- With $13, the rows of the same time as that one are read too, so that a search advances however many there are.
@@ -63,8 +63,12 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
                     union all
                     (select job_id, destination, job_type, tailcar_outbox.tailcar_state('DEAD', null, dead_reason, dismissed_at),
                             concat_ws(e'\n', nullif(dead_reason, 'CANCELLED'), last_error), null
-                       from tailcar_outbox.job_death
-                      where $1 = 'dead_parts' and parent_id = $14::text
+                       from unnest(tailcar_outbox.tailcar_family($14)) as member
+                      cross join lateral (select *
+                                            from tailcar_outbox.job_death
+                                           where parent_id = member collate "C"
+                                           order by finished_at desc limit (select $8::bigint)) as dead
+                      where $1 = 'dead_parts'
                       order by finished_at desc limit (select $8::bigint))
                     union all
                     select named.*
@@ -78,8 +82,12 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
                             (select job_id from tailcar_outbox.job where $1 in ('id', 'range') and job_id between $3 and $4
                               order by job_id limit (select $8::bigint))
                             union all
-                            (select job_id from tailcar_outbox.job
-                              where $1 in ('parts', 'range_of_parts') and parent_id = $14 and job_id between $3 and $4
+                            (select job_id
+                               from unnest(tailcar_outbox.tailcar_family($14)) as member
+                              cross join lateral (select job_id from tailcar_outbox.job
+                                                   where parent_id = member collate "C" and job_id between $3 and $4
+                                                   order by job_id limit (select $8::bigint)) as part
+                              where $1 in ('parts', 'range_of_parts')
                               order by job_id limit (select $8::bigint))
                             union all
                             select distinct unnest($5::text[]) collate "C" where $1 = 'ids') as asked
@@ -110,7 +118,7 @@ select job.job_id as "job_id!", job.job_type as "job_type!", job_key as key, gro
                           where job_id = id and is_kept and ($11::text[] <> '{}' or $12 is not null or $14 is not null)
                          offset 0) as request on true
      cross join lateral (select is_kept and group_name is not distinct from coalesce($12, group_name)
-                                and parent_id is not distinct from coalesce($14, parent_id)
+                                and ($14 is null or parent_id in (select unnest(tailcar_outbox.tailcar_family($14))) is true)
                                 and ($11::text[] = '{}'
                                      or lower(concat_ws(e'\n', job_key collate "default", group_name, error, payload_text))
                                         like any (array(select '%' || regexp_replace(lower(spelling), '[\\%_]', '\\\&', 'g') || '%'

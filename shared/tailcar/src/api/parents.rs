@@ -1,6 +1,6 @@
 //! Reads the jobs that wait for their parts, and says why each has not been released.
 //!
-//! The numbers come from each parent's counts, so nothing here reads more for a parent with more parts.
+//! The numbers come from each parent's counts, so a parent with more parts costs no more, unless they are parents too.
 
 use chrono::{DateTime, Utc};
 use sqlx::{PgExecutor, PgPool};
@@ -20,12 +20,16 @@ pub struct Parent {
     pub key: Option<String>,
     /// When the last part ended, or anything else changed, if no host has seen that yet.
     pub noted_at: Option<DateTime<Utc>>,
+    /// The destination of its type, if that is another.
+    belongs_in: Option<String>,
     parts: i64,
     succeeded: i64,
     dead: i64,
     cancelled: i64,
-    /// How many dead parts keep it from being released. It is 0 if the parent counts dead parts.
+    /// How many dead parts keep it from being released, at any depth. The parts of a parent that counts dead parts do not.
     holding: i64,
+    /// Names its newest dead part, with that part's error.
+    error: Option<String>,
     /// Why its newest dead part has died. Parts that are not dismissed are preferred.
     dead_reason: Option<String>,
 }
@@ -62,7 +66,14 @@ impl Parent {
             (true, _) => {
                 format!("{subject} is waiting to be released, since its parts have ended: {counts}.")
             }
-            (false, _) => format!("{subject} is waiting for its parts: {counts}."),
+            (false, _) => {
+                // The error has the form "its … part … is dead of …".
+                let error = self
+                    .error
+                    .as_ref()
+                    .map_or_default(|error| format!(" And {}.", error.trim_end_matches('.')));
+                format!("{subject} is waiting for its parts: {counts}.{error}")
+            }
         }
     }
 
@@ -75,6 +86,11 @@ impl Parent {
                 "It is held by {}. Fix the cause, and run `tailcar redrive --parent {job_id:.12}{reason} --all --why fixed`. Or dismiss \
                  its dead parts, and it runs without them.",
                 plural(number(unsigned(self.holding)), "dead part")
+            )
+        } else if let Some(other) = self.belongs_in.as_ref().filter(|_| self.is_ready()) {
+            format!(
+                "It is in {destination}, but its type runs in {other}. If nothing runs {destination}, run \
+                 `tailcar move {job_id:.12} --why misplaced`."
             )
         } else if self.is_ready() {
             format!(

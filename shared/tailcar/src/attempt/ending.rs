@@ -7,11 +7,12 @@ use tracing::{error, info, warn};
 
 use super::end::{Arguments, End, Outcome};
 use super::host::Host;
-use super::report::{Cause, Kind, Remote, Report};
+use super::report::{Cause, IDLE_TRANSACTION, Kind, Remote, Report};
 use super::unfinished::{BACKEND_GONE, NO_TIME, transaction_ended};
 use super::{Attempt, Unfinished};
+use crate::Failure;
 use crate::job::DeadReason;
-use crate::job::error::Obstacle;
+use crate::job::error::{Obstacle, was_idle};
 use crate::process::telemetry::Chain;
 
 /// A database that gives no connection in this time counts as unavailable.
@@ -26,6 +27,10 @@ impl Ending<'_> {
     pub(super) async fn after(&self, unfinished: Unfinished) -> Outcome {
         let (stage, blocked) = (unfinished.stage(), |why| Report::new(Kind::Blocked, why));
         let report = match unfinished {
+            Unfinished::Failed("apply" | "complete", Failure::Transient(source)) if was_idle(&*source) => {
+                let why = format!("{} (move slow calls from `apply` to `prepare`)", Chain(&*source));
+                Report::new(Kind::Transient, why).reason(IDLE_TRANSACTION)
+            }
             Unfinished::Failed(_, failure) => Report::from(&failure),
             Unfinished::TransactionEnded => Report::from(&transaction_ended()),
             Unfinished::Unrunnable(why) => {

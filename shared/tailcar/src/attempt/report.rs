@@ -11,6 +11,9 @@ use crate::job::DeadReason;
 use crate::job::error::Obstacle;
 use crate::process::telemetry::Chain;
 
+/// The reason of a transient failure whose transaction PostgreSQL has ended for being idle. The third in a row kills the job.
+pub(super) const IDLE_TRANSACTION: &str = "IDLE_TRANSACTION";
+
 /// How an attempt has ended without success. The fields are arguments of the SQL function `tailcar_fail`.
 #[derive(Clone, Debug)]
 pub struct Report {
@@ -127,6 +130,7 @@ impl Report {
     pub(crate) fn dead_reason(&self) -> &str {
         match (self.kind, &self.reason) {
             (Kind::Permanent | Kind::Unrunnable, Some(reason)) => reason,
+            (Kind::Transient, Some(reason)) if reason == IDLE_TRANSACTION => reason,
             _ => DeadReason::AttemptsExhausted.as_str(),
         }
     }

@@ -119,7 +119,7 @@ impl<'a, 'd> Transaction<'a, 'd> {
     pub(crate) fn of(jobs: impl IntoIterator<Item = &'a Ready<'d>>) -> Self {
         let jobs: Vec<_> = jobs.into_iter().collect();
         Self {
-            names_its_claim: jobs[0].attempt.applies_once(),
+            names_its_claim: jobs[0].attempt.applies_once() || jobs[0].attempt.claim.is_part(),
             jobs,
             settings: "",
             last: 0,
@@ -135,8 +135,8 @@ impl<'a, 'd> Transaction<'a, 'd> {
     }
 
     /// Makes the transaction store the claim's token in the setting `tailcar.claim`. The database then recognises the job's own
-    /// handler, and refuses to let it cancel that job. This is not the default, since a chained transaction begins before its job
-    /// is known. A job that gets no second try always does it.
+    /// handler. It refuses to let it cancel that job, and lets it add parts without holding its parent. This is not the default,
+    /// since a chained transaction begins before its job is known. A part always does it, like a job that gets no second try.
     pub(crate) fn naming_its_claim(self) -> Self {
         Self { names_its_claim: true, ..self }
     }
@@ -149,6 +149,18 @@ impl<'a, 'd> Transaction<'a, 'd> {
 
     pub(crate) fn beginning(&self) -> String {
         self.beginning_with(&self.preamble())
+    }
+
+    /// Adds to a chained transaction, which began before its job was known, what [`Self::beginning`] says about that job.
+    pub(crate) async fn continue_in(&self, open: &mut Open) -> sqlx::Result<()> {
+        if self.names_its_claim {
+            let name = format!("-- transaction::name_claim\n{}", self.name_claim(0));
+            sqlx::raw_sql(AssertSqlSafe(name))
+                .execute(open.tx())
+                .fault_point("transaction::name_claim")
+                .await?;
+        }
+        Ok(())
     }
 
     /// Runs each job's `apply`, completes the jobs and commits. A handler that still runs after `limit` is stopped.
@@ -298,12 +310,16 @@ impl<'a, 'd> Transaction<'a, 'd> {
 
     fn preamble(&self) -> String {
         if self.is_shared() {
-            SHARE.to_owned()
+            format!("{SHARE} {}", self.name_claim(0))
         } else if self.names_its_claim {
-            format!("set local tailcar.claim = '{}';", self.jobs[0].attempt.claim.claimed_by())
+            self.name_claim(0)
         } else {
             String::new()
         }
+    }
+
+    fn name_claim(&self, job: usize) -> String {
+        format!("set local tailcar.claim = '{}';", self.jobs[job].attempt.claim.claimed_by())
     }
 
     pub(crate) fn is_shared(&self) -> bool {
@@ -340,7 +356,10 @@ impl<'a, 'd> Transaction<'a, 'd> {
             // This statement uses a cursor that was declared at the start of the transaction, so it fails if the last handler has
             // ended the transaction. Without this check, the next job's statements would run outside any transaction, and commit
             // one by one.
-            let still_open = sqlx::raw_sql("-- transaction::still_open\nmove 0 in tailcar_guard");
+            let next = self.name_claim(self.last + 1);
+            let still_open = sqlx::raw_sql(AssertSqlSafe(format!(
+                "-- transaction::still_open\nmove 0 in tailcar_guard; {next}"
+            )));
             still_open.execute(&mut *tx).fault_point("transaction::still_open").await?;
             self.last += 1;
         }

@@ -32,7 +32,7 @@ use crate::attempt::transaction::{Aborted, SHARED_TIME_MAX, Transaction};
 use crate::attempt::{Attempt, Ready, Unfinished};
 use crate::database::pool;
 use crate::database::retries::Retries;
-use crate::database::watchdog::{ANSWER_TIME, within};
+use crate::database::watchdog::{ANSWER_TIME, silence, within};
 use crate::handler::mode::Writes;
 
 /// How many jobs may be retrying their transaction or their completion at once, after a lock or an outage has made it fail.
@@ -330,7 +330,16 @@ impl Transact for Connection<'_> {
                 begun.into_iter().for_each(Open::close);
                 return Err(too_late().into());
             }
-            (_, Some(open)) => open,
+            (_, Some(mut open)) => match within(ANSWER_TIME, transaction.continue_in(&mut open)).await {
+                Ok(Ok(())) => open,
+                failed => {
+                    open.close();
+                    return Err(Unfinished::blocked(
+                        failed.ok().and_then(Result::err).unwrap_or_else(silence),
+                    )
+                    .into());
+                }
+            },
             (left, None) => {
                 let acquired = timeout(left, pool::acquire(host.db())).await.map_err(|_| too_late())?;
                 let connection = acquired.map_err(Unfinished::blocked)?;

@@ -32,7 +32,7 @@ pub enum Difference {
     Time,
     /// Your service has cancelled the job. An operator's cancellation causes no conflict.
     Cancelled,
-    /// The request has parts, but the job is not a parent.
+    /// The request has parts, but the job was enqueued with other parts, or is not a parent.
     Parts,
     /// The request is for a part, but the job is a part of another parent, or of none.
     Parent,
@@ -47,7 +47,7 @@ impl fmt::Display for Conflict {
             Difference::Destination => ("already exists with another destination", NEW_KEY),
             Difference::Window => ("already exists with another window", NEW_KEY),
             Difference::Group => ("already exists with another group", NEW_KEY),
-            Difference::Parts => ("already exists without parts", "use another key"),
+            Difference::Parts => ("already exists with other parts, or with none", "use another key"),
             Difference::Parent => {
                 ("already exists, but not as a part of this parent", "add the parent's key to its key")
             }

@@ -68,7 +68,7 @@ pub use payload::read as read_payload;
 pub use publish::{NewEvent, publish, publish_traced};
 pub use reschedule::{Rescheduling, reschedule};
 pub use state::{DeadReason, JobStatus};
-pub use status::{Status, job_status, wait_for_job};
+pub use status::{ListedPart, Status, job_status, list_parts, wait_for_job};
 pub use stored_schedule::{InvalidSchedule, ScheduleChange, StoredSchedule};
 pub use typed::{EnqueuedJob, JobRequest, Payload, Statement, enqueue_all};
 pub use wake::wake;

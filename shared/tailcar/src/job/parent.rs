@@ -43,7 +43,8 @@ impl PartCounts {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Family {
     pub parts: Option<Vec<JobRequest>>,
-    pub counts_dead: bool,
+    /// `None` leaves it to the parent above, if there is one.
+    pub counts_dead: Option<bool>,
     pub size: Option<u64>,
 }
 
@@ -73,7 +74,7 @@ impl Family {
         }
         Ok(FamilyFields {
             parts: self.parts.as_deref().map(|parts| rows(parts, ancestors + 1)).transpose()?,
-            dead_parts: self.counts_dead.then_some("count"),
+            dead_parts: self.counts_dead.map(|counts| if counts { "count" } else { "hold" }),
             size: self.size,
             ignore_conflict: ignores_conflict && ancestors > 0,
         })
@@ -82,9 +83,9 @@ impl Family {
     fn mistake(&self, ancestors: usize) -> Option<&'static str> {
         if self.size.is_some() && ancestors == 0 {
             Some("it has a size, but is not a part: pass it to `parts` or `add_parts`, or remove the size")
-        } else if self.size.is_some_and(|size| !(1..=SIZE_MAX).contains(&size)) {
-            Some("its size must be between 1 and 10^12")
-        } else if self.counts_dead && self.parts.is_none() {
+        } else if self.size.is_some_and(|size| size > SIZE_MAX) {
+            Some("its size must be at most 10^12")
+        } else if self.counts_dead == Some(true) && self.parts.is_none() {
             Some("it counts dead parts, but is not a parent: call `parts`, even if there are none yet")
         } else if self.parts.is_some() && ancestors >= DEPTH_MAX {
             Some("it has parts, but parents can be nested only 10 levels deep")
@@ -102,6 +103,7 @@ fn rows(parts: &[JobRequest], ancestors: usize) -> Result<Vec<Row<'_>>, Error> {
 ///
 /// A part's handler can always do that for [its own parent](crate::Job::parent_id), which waits at least until that part ends. Any
 /// other caller should do it in the transaction that enqueues the parent, since a parent is released once it has no open parts.
+/// Such a caller holds the parent until `tx` ends, so it should change its own rows first, as for [`cancel`](super::cancel()).
 ///
 /// # Errors
 ///

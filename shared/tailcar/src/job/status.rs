@@ -1,4 +1,4 @@
-//! Reads a job's state, progress, result and error in one call, and waits for a job's end by polling.
+//! Reads the state, progress, result and error of a job or of its parts in one call, and waits for a job's end by polling.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -28,7 +28,7 @@ pub struct Status<P = ()> {
     pub steps: u32,
     /// Its parts, if it is a parent.
     pub parts: Option<PartCounts>,
-    /// Its last error.
+    /// Its last error. A parent without one names its newest dead part, at any depth.
     pub error: Option<String>,
     /// Why it was given up, if it was.
     pub dead_reason: Option<String>,
@@ -98,24 +98,92 @@ pub(super) async fn wait<P>(db: &PgPool, id: &JobId, limit: Duration) -> Result<
     }
 }
 
+/// A part of a parent, as [`list_parts`] returns it.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct ListedPart {
+    /// The name of its type.
+    pub job_type: String,
+    /// The first 256 characters of its key.
+    pub key: Option<String>,
+    /// Its id, state, error and [result](Status::result_as).
+    pub status: Status,
+}
+
+/// Returns up to 100 of a parent's own parts, in the order of their ids. Pass the last id as `after` for the next page. An empty
+/// page is the last. The parent's handler can call it with [its own id](crate::Job::id).
+pub async fn list_parts(
+    db: impl PgExecutor<'_>,
+    parent: &JobId,
+    after: Option<&JobId>,
+) -> Result<Vec<ListedPart>, Error> {
+    let rows = sqlx::query!(
+        r#"
+        -- status::list_parts
+        select id as "id!", job_type as "job_type!", key, state, done, total, result::text, error, dead_reason, steps, parts::text
+          from tailcar_outbox.tailcar_list_parts($1, $2)
+        "#,
+        parent.as_str(),
+        after.map(JobId::as_str),
+    );
+    let mut listed = Vec::new();
+    for row in rows.fetch_all(db).fault_point("status::list_parts").await.map_err(Error::of_writer)? {
+        let id = row.id.parse().map_err(|error| sqlx::Error::Decode(Box::new(error)))?;
+        let columns = Columns {
+            state: row.state,
+            done: row.done,
+            total: row.total,
+            result: row.result,
+            error: row.error,
+            dead_reason: row.dead_reason,
+            steps: row.steps,
+            parts: row.parts,
+        };
+        listed.extend(columns.status(id)?.map(|status| ListedPart {
+            job_type: row.job_type,
+            key: row.key,
+            status,
+        }));
+    }
+    Ok(listed)
+}
+
 pub(super) async fn read<P>(db: impl PgExecutor<'_>, id: &JobId) -> Result<Option<Status<P>>, Error> {
-    let row = sqlx::query!(
+    let row = sqlx::query_as!(
+        Columns,
         r#"
         -- status::read
         select state, done, total, result::text, error, dead_reason, steps, parts::text from tailcar_outbox.tailcar_job_status($1)
         "#,
         id.as_str(),
     );
-    let row = row.fetch_one(db).fault_point("status::read").await.map_err(Error::of_writer)?;
-    Ok(JobState::decode(row.state)?.map(|state| Status {
-        id: id.clone(),
-        state,
-        progress: row.done.map(|done| Progress::new(unsigned(done), row.total.map(unsigned))),
-        steps: row.steps.map_or(0, i32::unsigned_abs),
-        parts: row.parts.as_deref().and_then(PartCounts::parse),
-        error: row.error,
-        dead_reason: row.dead_reason,
-        result: row.result,
-        payload: PhantomData,
-    }))
+    row.fetch_one(db).fault_point("status::read").await.map_err(Error::of_writer)?.status(id.clone())
+}
+
+/// What `tailcar_job_status` returns, which is all null if there is no such job.
+struct Columns {
+    state: Option<String>,
+    done: Option<i64>,
+    total: Option<i64>,
+    result: Option<String>,
+    error: Option<String>,
+    dead_reason: Option<String>,
+    steps: Option<i32>,
+    parts: Option<String>,
+}
+
+impl Columns {
+    fn status<P>(self, id: JobId) -> Result<Option<Status<P>>, Error> {
+        Ok(JobState::decode(self.state)?.map(|state| Status {
+            id,
+            state,
+            progress: self.done.map(|done| Progress::new(unsigned(done), self.total.map(unsigned))),
+            steps: self.steps.map_or(0, i32::unsigned_abs),
+            parts: self.parts.as_deref().and_then(PartCounts::parse),
+            error: self.error,
+            dead_reason: self.dead_reason,
+            result: self.result,
+            payload: PhantomData,
+        }))
+    }
 }

@@ -15,8 +15,8 @@ use super::parent::Family;
 use super::payload::{self, Refusal};
 use super::write::{Row, json, write};
 use super::{
-    Cancellation, Conflict, Enqueued, Error, Identity, JobId, JobState, JobType, NewJob, Rescheduling,
-    ScheduleChange, Status, StoredSchedule, status, stored_schedule,
+    Cancellation, Conflict, Enqueued, Error, Identity, JobId, JobState, JobType, ListedPart, NewJob,
+    Rescheduling, ScheduleChange, Status, StoredSchedule, status, stored_schedule,
 };
 
 /// The payload of a job type: the job's arguments, which must serialize to a JSON object of at most 1 MiB. Use a struct with named
@@ -130,6 +130,16 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Option<Status<Self>>, Error>> + Send {
         let id = keyed::<Self>(key.as_ref()).job_id();
         async move { status::wait(db, &id, limit).await }
+    }
+
+    /// Returns a page of the parts of the parent of this type with `key`. See [`list_parts`](super::list_parts()).
+    fn list_parts<'c>(
+        db: impl PgExecutor<'c>,
+        key: impl AsRef<str>,
+        after: Option<&JobId>,
+    ) -> impl Future<Output = Result<Vec<ListedPart>, Error>> + Send {
+        let id = keyed::<Self>(key.as_ref()).job_id();
+        async move { super::list_parts(db, &id, after).await }
     }
 
     /// Cancels the parts of the parent of this type with `key`, which itself still runs. See
@@ -272,17 +282,25 @@ impl JobRequest {
     /// ```
     ///
     /// Each call adds to the parts, so they can have different types. A part may have parts itself, up to ten levels of parents.
-    /// If the parent exists already, no parts are written.
+    /// If the parent exists already, no parts are written, and it is a conflict if it was enqueued with other parts. A part without
+    /// a group takes its parent's, if they share a destination.
     pub fn parts(mut self, parts: impl IntoIterator<Item: Into<JobRequest>>) -> Self {
         self.family.parts.get_or_insert_default().extend(parts.into_iter().map(Into::into));
         self
     }
 
     /// Lets a parent run although some of its parts are dead. Otherwise it waits until each of those is redriven or dismissed.
+    /// The parents among its parts do the same.
     ///
     /// This is refused if the parts run [in order](crate::Limit::in_order), since a dead one would block the others.
     pub fn count_dead_parts(mut self) -> Self {
-        self.family.counts_dead = true;
+        self.family.counts_dead = Some(true);
+        self
+    }
+
+    /// Lets a dead part hold this parent, although a parent above it [counts dead parts](Self::count_dead_parts).
+    pub fn hold_for_dead_parts(mut self) -> Self {
+        self.family.counts_dead = Some(false);
         self
     }
 
@@ -363,7 +381,7 @@ impl JobRequest {
             ("window", window.is_some()),
             ("ignore_conflict", self.ignores_conflict),
             ("parts", self.family.parts.is_some()),
-            ("count_dead_parts", self.family.counts_dead),
+            ("count_dead_parts", self.family.counts_dead == Some(true)),
             ("size", self.family.size.is_some()),
         ];
         if let Some((option, _)) = options.iter().find(|(_, is_set)| *is_set) {

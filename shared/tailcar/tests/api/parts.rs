@@ -88,10 +88,9 @@ async fn waiting_parent_says_how_far_its_parts_have_come_and_links_to_them(db: P
     let (_, page) = get(&db, &format!("/pipeline/jobs/{parent}")).await;
 
     assert_eq!((&seen["state"], &seen["progress"]), (&json!("waiting"), &json!({ "done": 3, "total": 6 })));
-    assert_eq!(
-        seen["reason"]["summary"],
-        "It is waiting for its parts: 3 of 6 done, 1 dead (BAD_ROW), 1 cancelled."
-    );
+    let summary = seen["reason"]["summary"].as_str().unwrap();
+    assert!(summary.starts_with("It is waiting for its parts: 3 of 6 done, 1 dead (BAD_ROW), 1 cancelled."));
+    assert!(summary.ends_with(" is dead of BAD_ROW: no such country."), "{summary}");
     assert!(
         page.contains(r#"<progress value="3" max="6""#)
             && !page.contains("Run now")

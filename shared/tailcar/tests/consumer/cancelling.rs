@@ -18,9 +18,9 @@ async fn job_that_cancels_itself_succeeds_with_its_rows(db: PgPool) {
     let itself = format!(
         "{WRITE}; select tailcar_outbox.tailcar_cancel_job(job_id) from job where payload ->> 'sql' like '%cancel%'"
     );
-    for mode in [OWN, SHARED] {
+    for (mode, per_transaction) in [(OWN, &[1, 1][..]), (SHARED, &[2])] {
         assert_eq!(run(&db, mode, &[&itself, WRITE]).await, ["SUCCEEDED 1"; 2]);
-        assert_eq!(effects(&db).await, [1, 1]);
+        assert_eq!(effects(&db).await, per_transaction);
     }
 }
 

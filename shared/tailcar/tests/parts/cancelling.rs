@@ -29,16 +29,39 @@ async fn parent_is_cancelled_and_restored_with_its_parts_but_not_with_one_that_w
 }
 
 #[testkit::test(OwnSchema)]
-async fn part_that_has_had_its_only_attempt_is_not_restored(db: PgPool) {
+async fn part_that_has_had_its_only_attempt_is_restored_as_dead_and_holds_its_parent(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let once = |key| with(part(key), "max_attempts", 1);
-    try_parent(&outbox.db, "0", json!([once("1"), once("2")]), "hold").await.unwrap();
+    try_parent(&outbox.db, "0", json!([once("1"), once("2"), once("3")]), "hold").await.unwrap();
     let _running = outbox.start("1").await;
+    outbox.kill("2").await;
 
     outbox.cancel("0").await;
     outbox.reschedule("0").await;
 
-    assert_eq!(outbox.drain().await, ["2", "0"]);
+    assert_eq!(outbox.drain().await, ["3"]);
+    assert_eq!(outbox.status("0").await, "waiting 1/3 1 2 0");
+    assert_eq!([outbox.state("1").await, outbox.state("2").await], ["ATTEMPTS_EXHAUSTED", "NO"]);
+    outbox.assert_consistent().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn parts_are_kept_for_as_long_as_their_cancelled_parent_can_be_restored(db: PgPool) {
+    let outbox = family(db, &["1", "2"], "hold").await;
+    let remove = async || outbox.text("select removed from tailcar_remove_jobs('1 hour', 10)").await;
+    outbox.succeed("1").await;
+    outbox.elapse(61).await;
+    outbox.cancel("0").await;
+    assert_eq!(remove().await, "0");
+    outbox.reschedule("0").await;
+    assert_eq!(try_add(&outbox.db, "0", parts(&["1"])).await.unwrap(), ["KNOWN"]);
+    outbox.cancel("0").await;
+    outbox.elapse(61).await;
+
+    assert_eq!(remove().await, "0");
+
+    assert_eq!(outbox.reschedule("0").await, "TOO_LATE");
+    assert_eq!(remove().await, "3");
 }
 
 #[testkit::test(OwnSchema)]

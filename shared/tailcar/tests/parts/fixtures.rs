@@ -55,6 +55,12 @@ pub async fn try_step(db: impl PgExecutor<'_>, claim: &Claim, output: Value) -> 
         .map(drop)
 }
 
+/// Begins the transaction of a handler, as the protocol says.
+pub async fn handle(db: &PgPool, claim: &Claim) -> sqlx::PgTransaction<'static> {
+    let begin = format!("begin; set local tailcar.claim = '{}'", claim.claimed_by());
+    db.begin_with(AssertSqlSafe(begin)).await.unwrap()
+}
+
 pub async fn run(db: impl PgExecutor<'_>, statement: &str) {
     sqlx::raw_sql(AssertSqlSafe(statement)).execute(db).await.unwrap();
 }

@@ -27,6 +27,25 @@ async fn part_that_a_newer_one_replaces_counts_as_cancelled(db: PgPool) {
 }
 
 #[testkit::test(OwnSchema)]
+async fn part_with_an_inherited_group_neither_replaces_a_job_nor_is_replaced(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::latest(Duration::from_mins(1), HOUR)], &["a7"]).await;
+    try_parent(&outbox.db, "a0", parts(&["1", "2"]), "hold").await.unwrap();
+    try_add(&outbox.db, "a0", json!([with(part("3"), "run_at", "2100-01-01")])).await.unwrap();
+    outbox.elapse(2).await;
+
+    assert_eq!(outbox.drain().await, ["1", "2", "a7"]);
+}
+
+#[testkit::test(OwnSchema)]
+async fn large_upload_does_not_delay_that_of_another_customer(db: PgPool) {
+    let outbox = Outbox::new(db, &[Limit::concurrency(1)], &[]).await;
+    try_parent(&outbox.db, "a0", parts(&["1", "2", "3"]), "hold").await.unwrap();
+    try_parent(&outbox.db, "b0", parts(&["4"]), "hold").await.unwrap();
+
+    assert_eq!(outbox.send().await, ["1", "4"]);
+}
+
+#[testkit::test(OwnSchema)]
 async fn job_keeps_its_place_in_an_ordered_group_from_step_to_step(db: PgPool) {
     let outbox = Outbox::new(db, &[Limit::in_order()], &["a1", "a2"]).await;
     for checkpoint in 0..3 {

@@ -3,6 +3,9 @@
 mod cancelling;
 mod fixtures;
 mod limits;
+mod moving;
 mod racing;
 mod rejecting;
 mod releasing;
+mod repeating;
+mod reporting;

@@ -112,3 +112,110 @@ async fn writer_with_an_old_snapshot_cannot_add_a_part_to_a_released_parent(db: 
 
     assert!(error.to_string().contains("could not serialize"), "{error}");
 }
+
+#[testkit::test(OwnSchema)]
+async fn handler_that_has_added_parts_holds_up_no_cancellation_and_cannot_commit_after_it(db: PgPool) {
+    let outbox = family(db, &["1"], "hold").await;
+    let claim = outbox.start("1").await;
+    let mut handler = handle(&outbox.db, &claim).await;
+    try_add(&mut *handler, "0", parts(&["2"])).await.unwrap();
+
+    outbox.execute("set local lock_timeout = '10s'; select tailcar_cancel_job('sync', '0')").await;
+
+    let error = try_step(&mut *handler, &claim, json!({"result": 1})).await.unwrap_err();
+    assert!(error.to_string().contains("the claim is lost"), "{error}");
+}
+
+#[testkit::test(OwnSchema)]
+async fn cancellation_that_has_waited_for_a_handler_cancels_the_parts_that_it_has_added(db: PgPool) {
+    let outbox = family(db, &["1"], "hold").await;
+    let claim = outbox.start("1").await;
+    let mut handler = handle(&outbox.db, &claim).await;
+    try_add(&mut *handler, "0", json!([with(part("2"), "parts", parts(&["3"]))])).await.unwrap();
+    try_step(&mut *handler, &claim, json!({"result": 1})).await.unwrap();
+
+    tokio::join!(outbox.cancel("0"), async {
+        wait_for_waiting(&outbox.db, 1).await;
+        handler.commit().await.unwrap();
+    });
+
+    assert_eq!([outbox.state("1").await, outbox.state("3").await], ["SUCCEEDED", "CANCELLED"]);
+    outbox.assert_consistent().await;
+}
+
+#[testkit::test(OwnSchema)]
+async fn handler_holds_a_parent_that_is_not_its_own(db: PgPool) {
+    let outbox = family(db, &["1"], "hold").await;
+    try_parent(&outbox.db, "7", json!([]), "hold").await.unwrap();
+    let mut handler = handle(&outbox.db, &outbox.start("1").await).await;
+
+    try_add(&mut *handler, "7", parts(&["8"])).await.unwrap();
+
+    assert_eq!(outbox.send().await, NONE);
+}
+
+#[testkit::test(OwnSchema)]
+async fn new_adder_queues_behind_a_waiting_cancellation_but_one_that_holds_the_parent_goes_on(db: PgPool) {
+    let outbox = family(db, &["1"], "hold").await;
+    let mut first = outbox.db.begin().await.unwrap();
+    try_add(&mut *first, "0", parts(&["2"])).await.unwrap();
+
+    let late = async {
+        wait_for_waiting(&outbox.db, 1).await;
+        try_add(&outbox.db, "0", parts(&["3"])).await
+    };
+    let (_, late, ()) = tokio::join!(outbox.cancel("0"), late, async {
+        wait_for_waiting(&outbox.db, 2).await;
+        try_add(&mut *first, "0", parts(&["4"])).await.unwrap();
+        first.commit().await.unwrap();
+    });
+
+    assert!(late.unwrap_err().to_string().contains("it was cancelled"));
+    assert_eq!(outbox.status("0").await, "cancelled 0/3 0 0 3");
+}
+
+#[testkit::test(OwnSchema)]
+async fn missed_part_at_any_depth_is_cancelled_by_its_claim_and_restored_with_its_parent(db: PgPool) {
+    let outbox = family(db, &["1"], "hold").await;
+    let mut old = snapshot(&outbox, "repeatable read").await;
+    try_add(&outbox.db, "0", json!([with(part("2"), "parts", parts(&["3"]))])).await.unwrap();
+    run(&mut *old, "select tailcar_cancel_job('sync', '0')").await;
+    old.commit().await.unwrap();
+
+    let take = "select string_agg(answer, ' ') from tailcar_exchange('sync', '{}', '{}', 10, '1 hour', '{}', null, 0)";
+    assert_eq!(outbox.text(take).await, "finished");
+
+    outbox.reschedule("0").await;
+    assert_eq!(outbox.drain().await, ["1", "3", "2", "0"]);
+}
+
+#[testkit::test(OwnSchema)]
+async fn service_above_read_committed_is_told_why_it_cannot_cancel_a_busy_parent(db: PgPool) {
+    let outbox = family(db, &["1", "2"], "hold").await;
+    let mut old = snapshot(&outbox, "repeatable read").await;
+    outbox.succeed("1").await;
+
+    let error = sqlx::query("select tailcar_cancel_job('sync', '0')").execute(&mut *old).await.unwrap_err();
+
+    assert_eq!(error.as_database_error().unwrap().code().unwrap(), "40001");
+    assert!(error.to_string().contains("at read committed"), "{error}");
+}
+
+#[testkit::test(OwnSchema)]
+async fn operator_cancels_a_busy_parent_whatever_the_default_isolation(db: PgPool) {
+    let outbox = family(db, &["1", "2"], "hold").await;
+    let options =
+        (*outbox.db.connect_options()).clone().options([("default_transaction_isolation", "serializable")]);
+    let (strict, order) = (PgPool::connect_lazy_with(options), outbox.order("0").await);
+    let claim = outbox.start("1").await;
+    let mut handler = handle(&outbox.db, &claim).await;
+    try_step(&mut *handler, &claim, json!({"result": 1})).await.unwrap();
+
+    let (cancelled, ()) = tokio::join!(tailcar::repair::operator::cancel::cancel(&strict, &order), async {
+        wait_for_waiting(&outbox.db, 1).await;
+        handler.commit().await.unwrap();
+    });
+
+    cancelled.unwrap();
+    assert_eq!(outbox.status("0").await, "cancelled 1/2 1 0 1");
+}

@@ -23,7 +23,7 @@ async fn invalid_parts_are_refused_with_their_place(db: PgPool) {
         (json!([{}]), "parts[0]: job_type is missing"),
         (second("paylod", json!({})), "parts[1]: unknown field \"paylod\""),
         (second("payload", json!([])), "parts[1]: payload must be a JSON object"),
-        (second("size", json!(0)), "parts[1]: size must be a whole number from 1"),
+        (second("size", json!(-1)), "parts[1]: size must be a whole number from 0"),
         (second("max_attempts", json!(9_999_999_999_u64)), "parts[1]: max_attempts must be a whole number"),
         (second("parts", json!([{"job_type": "sync", "key": ""}])), "parts[1].parts[0]: key is empty"),
         (second("dead_parts", json!("count")), "only to a job with parts"),
@@ -37,7 +37,7 @@ async fn invalid_parts_are_refused_with_their_place(db: PgPool) {
         assert!(error.contains(message), "{error}");
     }
     let error = try_parent(&outbox.db, "7", json!([]), "hold").await.unwrap_err().to_string();
-    assert!(error.contains("already exists without parts"), "{error}");
+    assert!(error.contains("already exists with other parts, or with none"), "{error}");
     assert_eq!(outbox.text("select count(*) from job").await, "3");
 
     let ignored = json!([with(part("7"), "ignore_conflict", true)]);

@@ -1,5 +1,6 @@
 //! Results, steps and parts through the Rust library, in Lambda's consumer and in a worker.
 
+mod crawling;
 mod fixtures;
 mod following;
 mod kit;

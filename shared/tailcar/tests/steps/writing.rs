@@ -24,7 +24,7 @@ async fn misplaced_option_is_refused_by_every_writer_before_any_statement(db: Pg
     for (request, reason) in [
         (plain().size(2), "is not a part"),
         (plain().count_dead_parts(), "is not a parent"),
-        (plain().parts([Chunk::Succeeds.key("b").size(0)]), "its size must be"),
+        (plain().parts([Chunk::Succeeds.key("b").size(u64::MAX)]), "its size must be"),
         (plain().parts([Chunk::Succeeds.key("")]), "its key is empty"),
         (nested(11), "only 10 levels"),
     ] {

@@ -94,6 +94,7 @@ impl Subjects<'_> {
             Case::DeadLetter => self.given_up().await,
             Case::Reconciler => self.lose_messages(functions).await,
             Case::Cancel | Case::Canceller | Case::RunNow => self.schedule().await,
+            Case::Move => self.misplace_family(functions).await,
             Case::Rescheduler => {
                 self.send(functions, &["succeed"]).await?;
                 self.run("update outbox set status = 'RETRY', next_attempt_at = now() + interval '1 year' where status = 'PENDING'").await
@@ -228,6 +229,16 @@ impl Subjects<'_> {
             .run_at(Utc::now() + TimeDelta::days(365));
         job.enqueue(&mut *self.world.db.acquire().await?).await?;
         Ok(())
+    }
+
+    /// The reconciler has declared the type, so that the jobs have somewhere to go.
+    async fn misplace_family(&self, functions: &mut Functions<'_>) -> Result<()> {
+        functions.invoke("reconciler", serde_json::json!({})).await?;
+        self.run(
+            r#"select tailcar_enqueue_parent('long', '{"adds_part": false}', destination => 'misnamed',
+                   parts => '[{"job_type": "long", "payload": {"adds_part": true}, "destination": "misnamed"}]')"#,
+        )
+        .await
     }
 
     async fn send_before_pause(&self, functions: &mut Functions<'_>) -> Result<()> {

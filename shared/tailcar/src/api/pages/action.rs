@@ -65,6 +65,9 @@ fn effect(action: Action) -> Option<&'static str> {
         Action::RunNow => {
             "Each job becomes due immediately, but still waits for any pause to end and for its turn in a group."
         }
+        Action::Move => {
+            "Each job goes to the destination that its type has now, with its attempts reset. It keeps its id, key and parts."
+        }
         Action::Inspect | Action::Delete | Action::Copy | Action::Pause | Action::Resume => return None,
     })
 }

@@ -70,6 +70,10 @@ async fn of_job(db: PgPool, id: String, json: String, permission: Permission) ->
         Some(_) if job.dismissed => vec!["redrive"],
         _ => actions_for(job.state).to_vec(),
     };
+    actions.extend(
+        (rows["belongs_in"].is_string() && !job.is_finished() && job.state != JobState::Running)
+            .then_some("move"),
+    );
     let parent_state = rows["parent"]["state"].as_str();
     actions.retain(|action| *action != "redrive" || parent_state.is_none_or(|state| state == "waiting"));
     if permission.is_granted(&db).await? {

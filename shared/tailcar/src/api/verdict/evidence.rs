@@ -6,6 +6,7 @@ use sqlx::PgPool;
 
 use super::deploys::{self, Disagreement};
 use super::failing_worker::FailingWorker;
+use super::steps::{self, Circling};
 use super::stored_schedules::{self, Troubled};
 use super::{Moment, parents};
 use crate::Error;
@@ -44,6 +45,7 @@ pub struct Evidence<'a> {
     pub lagging_sequences: Vec<String>,
     pub troubled_schedules: Vec<Troubled>,
     pub troubled_parents: Vec<Parent>,
+    pub circling: Vec<Circling>,
 }
 
 impl<'a> Evidence<'a> {
@@ -66,6 +68,7 @@ impl<'a> Evidence<'a> {
             lagging_sequences: deploys::lagging_sequences(db).await?,
             troubled_schedules: stored_schedules::read(db).await?,
             troubled_parents: parents::read(db, pipeline).await?,
+            circling: steps::read(db, pipeline).await?,
             failing,
             failing_workers,
             blocked_groups,

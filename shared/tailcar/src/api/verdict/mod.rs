@@ -6,7 +6,8 @@
 //! - Problems of jobs come from the [reasons](super::reason) why they have not finished. [`lateness`] decides whether the oldest
 //!   jobs of each type are late, and [`jobs`] writes the findings for them.
 //! - [`consumer`] notices a function that finishes nothing, and [`failing_worker`] a worker that has most of the failures.
-//! - [`destination`] reports what stops a whole destination, and [`parents`] the jobs that wait for their parts in vain.
+//! - [`destination`] reports what stops a whole destination, [`parents`] the jobs that wait for their parts in vain, and
+//!   [`steps`] those that step in a circle.
 //! - [`database`], [`dead`], [`deploys`], [`workers`], [`receiving`], [`ticks`], [`stored_schedules`] and [`housekeeping`] check
 //!   what is not about an unfinished job.
 //!
@@ -26,6 +27,7 @@ mod lateness;
 mod moment;
 mod parents;
 mod receiving;
+mod steps;
 mod stored_schedules;
 mod ticks;
 mod workers;
@@ -79,6 +81,7 @@ pub enum Kind {
     Failing,
     Interrupted,
     LongRunning,
+    NoProgress,
     Stalled,
     Growing,
     Behind,
@@ -140,7 +143,7 @@ pub struct Finding {
     /// `locked`, `database`, `blocked`, `paused`, `cannot_start`, `no_worker`, `crashing`, `suspects`, `failing`, `interrupted`,
     /// `no_handler`, `bad_payload`, `long_running`, `growing`, `stalled`, `behind`, `failing_schedule`, `overdue_schedule`,
     /// `skipped_tick`, `blocked_group`, `dead_jobs`, `quarantine`, `reconciler`, `retention`, `old_snapshot`, `cannot_receive`,
-    /// `failing_worker`, `held_parent`, `unreleased_parent`, `disagreement` or `sequence`.
+    /// `failing_worker`, `held_parent`, `unreleased_parent`, `no_progress`, `disagreement` or `sequence`.
     #[schema(value_type = String)]
     pub kind: Kind,
     pub destination: Option<String>,
@@ -214,6 +217,13 @@ pub(super) async fn findings(
 fn of_destination(each: &Destination, evidence: &Evidence) -> Vec<Finding> {
     let mut findings = destination::obstacles(each, evidence);
     let mut of_work = jobs::findings(each, evidence);
+    for circling in evidence.circling.iter().filter(|circling| circling.destination == each.destination) {
+        // Such a job keeps ageing, but more capacity would not help it.
+        of_work.retain(|finding| {
+            finding.kind < Kind::NoProgress || finding.job_type.as_ref() != Some(&circling.job_type)
+        });
+        of_work.push(circling.finding(evidence.now));
+    }
     of_work.extend(destination::unsent_events(each, evidence));
     // An obstacle, such as a pause or a missing worker, stops the whole destination. That explains why its jobs and events are
     // late, so the findings about them are dropped. A job that kills workers is still reported, since it may be why there is no

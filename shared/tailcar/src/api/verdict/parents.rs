@@ -24,18 +24,33 @@ pub async fn read(db: &PgPool, pipeline: &Pipeline) -> Result<Vec<Parent>, Error
     if destinations.is_empty() {
         return Ok(Vec::new());
     }
-    let unseen = sqlx::query_scalar!(
+    let mut held = BTreeMap::<_, BTreeSet<_>>::new();
+    for cause in &pipeline.causes {
+        held.entry(&cause.destination).or_default().extend(cause.held_parents.iter().map(String::as_str));
+    }
+    let held: Vec<_> =
+        held.into_values().flat_map(|parents| parents.into_iter().take(EXAMINED_MAX.into())).collect();
+    let troubled = sqlx::query_scalar!(
         r#"
-        -- pipeline::unseen_parents
-        select job_id as "job_id!"
+        -- pipeline::troubled_parents
+        --
+        -- A held parent is reported as the top of its family, where one command reaches all dead parts.
+        with recursive above (job_id, parent_id) as (
+            select job_id, parent_id from tailcar_outbox.job_parent where job_id = any($5)
+             union
+            select next.job_id, next.parent_id from above join tailcar_outbox.job_parent as next on next.job_id = any(array[above.parent_id])
+        )
+        select job_id as "job_id!" from above where parent_id is null
+         union all
+        select job_id
           from unnest($1::text[]) as name
          cross join lateral (select job_id
-                               from (select job_id
+                               from (select job_id, coalesce(moved_from, destination) as noted_in
                                        from tailcar_outbox.job_waiting
                                       where destination = name
                                       order by waiting_since
                                       limit (select $2::bigint)) as oldest
-                              where (select noted_at from tailcar_outbox.job_part_note where destination = name and parent_id = job_id limit 1)
+                              where (select noted_at from tailcar_outbox.job_part_note where destination = noted_in and parent_id = job_id limit 1)
                                     <= now() - make_interval(secs => $3)
                               limit $4) as unseen
         "#,
@@ -43,14 +58,10 @@ pub async fn read(db: &PgPool, pipeline: &Pipeline) -> Result<Vec<Parent>, Error
         COUNT_MAX,
         RECENT.as_seconds_f64(),
         i64::from(EXAMINED_MAX),
+        &held as &[&str],
     );
-    let unseen = unseen.fetch_all(db).fault_point("pipeline::unseen_parents").await?;
-    let mut held = BTreeMap::<_, BTreeSet<_>>::new();
-    for cause in &pipeline.causes {
-        held.entry(&cause.destination).or_default().extend(&cause.held_parents);
-    }
-    let held = held.into_values().flat_map(|parents| parents.into_iter().take(EXAMINED_MAX.into()));
-    Parent::read(db, &held.chain(&unseen).map(String::as_str).collect::<Vec<_>>()).await
+    let troubled = troubled.fetch_all(db).fault_point("pipeline::troubled_parents").await?;
+    Parent::read(db, &troubled.iter().map(String::as_str).collect::<Vec<_>>()).await
 }
 
 pub fn findings(evidence: &Evidence) -> Vec<Finding> {

@@ -56,6 +56,7 @@ pub struct Claim {
     group: Option<String>,
     key: Option<String>,
     needs_own_process: bool,
+    is_part: bool,
     death: Option<Box<Death>>,
     delegation: Delegation,
     stop: Stop,
@@ -127,6 +128,10 @@ impl Claim {
     #[cfg(feature = "pipeline")]
     pub(crate) fn needs_own_process(&self) -> bool {
         self.needs_own_process
+    }
+
+    pub(super) fn is_part(&self) -> bool {
+        self.is_part
     }
 
     pub(crate) fn death(&self) -> Option<&Death> {

@@ -106,6 +106,7 @@ impl Row {
             group: self.group_name,
             key: self.job_key,
             needs_own_process: self.last_ending.as_deref() == Some("process"),
+            is_part: self.parent_id.is_some(),
             death: self.death.and_then(|json| serde_json::from_str(&json).ok()),
             delegation: Delegation::default(),
             stop: Stop::default(),

@@ -29,6 +29,7 @@ impl ClaimedJob {
             group: row.group.map(str::to_owned),
             key: row.key.map(|key| key.chars().take(KEY_CHARACTERS_MAX).collect()),
             needs_own_process: false,
+            is_part: false,
             death: None,
             delegation: Delegation::default(),
             stop: Stop::default(),

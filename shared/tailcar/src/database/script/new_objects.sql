@@ -82,11 +82,11 @@ for renewal in
         select (aclexplode(proacl)).grantee, functions::name[]
           from (values ('tailcar_insert_jobs_as_owner', '{tailcar_set_schedule, tailcar_remove_schedule, tailcar_get_schedule,
                                                           tailcar_insert_parts, tailcar_enqueue_parent, tailcar_add_parts}'),
-                       ('tailcar_job_state', '{tailcar_job_status}'),
+                       ('tailcar_job_state', '{tailcar_job_status, tailcar_list_parts}'),
                        ('tailcar_cancel_job', '{tailcar_cancel_parts}'),
                        ('tailcar_finish', '{tailcar_continue, tailcar_finish_with}'),
                        ('tailcar_complete_or_fail', '{tailcar_complete_with}'),
-                       ('tailcar_revive', '{tailcar_lock_parents}')) as related (name, functions)
+                       ('tailcar_revive', '{tailcar_lock_parents, tailcar_move_jobs}')) as related (name, functions)
           join pg_proc on pronamespace = 'tailcar_outbox'::regnamespace and proname = name and prosecdef
         union
         select grantee, '{tailcar_due_schedules, tailcar_advance_schedules, tailcar_fail_schedules}'
@@ -100,6 +100,15 @@ for renewal in
      where grantee not in (0, outbox_owner)
        and pg_get_userbyid(grantee) not in (select unnest(array[tailcar_role(component), 'tailcar_' || component])
                                               from unnest(components) as component)
+loop
+    execute renewal;
+end loop;
+-- Since 0.3, reading the notes of parents takes two more tables.
+for renewal in
+    select distinct format('grant select on job_waiting, tailcar_bookmark to %s', grantee::regrole)
+      from pg_class, aclexplode(relacl)
+     where oid = 'job_part_note'::regclass and 'job_part_note_by_writer'::regclass <> all(existing)
+       and privilege_type = 'SELECT' and grantee not in (0, outbox_owner)
 loop
     execute renewal;
 end loop;

@@ -21,6 +21,12 @@ pub(crate) fn is_read_only(error: &sqlx::Error) -> bool {
     error.as_database_error().and_then(DatabaseError::code).is_some_and(|code| code == "25006")
 }
 
+/// Whether `error` or one of its causes says that PostgreSQL has ended a transaction for being idle.
+pub(crate) fn was_idle(error: &(dyn std::error::Error + 'static)) -> bool {
+    let code = error.downcast_ref::<Box<dyn DatabaseError>>().and_then(|refusal| refusal.code());
+    code.is_some_and(|code| code == "25P03") || error.source().is_some_and(was_idle)
+}
+
 /// Whether a connection pooler has refused the connection, as it does when it is full.
 pub(crate) fn is_turned_away(error: &sqlx::Error) -> bool {
     let refusal = error.as_database_error().and_then(|refusal| refusal.try_downcast_ref());

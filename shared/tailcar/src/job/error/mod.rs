@@ -9,7 +9,7 @@ use sqlx::migrate::MigrateError;
 
 use self::classify::is_transient;
 #[cfg(feature = "_engine")]
-pub(crate) use self::classify::{Obstacle, is_read_only, is_turned_away};
+pub(crate) use self::classify::{Obstacle, is_read_only, is_turned_away, was_idle};
 pub use self::classify::{is_denied, is_locked};
 use super::{Conflict, InvalidSchedule, JobId, bad_write};
 

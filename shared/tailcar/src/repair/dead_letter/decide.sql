@@ -27,9 +27,10 @@ select case
          when (job.destination = $1 and asked.generation <= job.redrive_generation) is not true
               and tailcar_outbox.tailcar_was_deleted(asked.job_id) then 'FINISHED'
          when job.destination is null then 'UNKNOWN_JOB'
+         -- The job may have been moved since.
+         when asked.generation < job.redrive_generation then 'SUPERSEDED'
          when job.destination <> $1 then 'WRONG_DESTINATION'
          when asked.generation > job.redrive_generation then 'FUTURE_GENERATION'
-         when asked.generation < job.redrive_generation then 'SUPERSEDED'
          when job.finished_at is not null then 'FINISHED'
          else 'HELD'
        end as "verdict!",

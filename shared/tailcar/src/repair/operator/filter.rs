@@ -16,7 +16,7 @@ pub struct Filter {
     pub job_type: Option<String>,
     pub destination: Option<String>,
     pub group: Option<String>,
-    /// The job whose parts are selected. Their own parts are not.
+    /// The job whose parts are selected, at any depth.
     pub parent: Option<JobId>,
     /// A hash from the SQL function `tailcar_cause`, which is the same for all jobs that died of the same cause.
     pub cause: Option<String>,
@@ -86,7 +86,7 @@ impl Filter {
                and ($8::bigint is null or finished_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $8))
                and ($10::text[] is null or job_id = any($10))
                and job_id not in (select unnest($11::text[]))
-               and ($12::text is null or parent_id = $12)
+               and ($12::text is null or parent_id in (select unnest(tailcar_outbox.tailcar_family($12))))
              order by parent_id is not null and not exists (select from tailcar_outbox.job_waiting where job_id = job_death.parent_id),
                       finished_at, job_id
              limit $7
@@ -131,7 +131,7 @@ impl Filter {
               from tailcar_outbox.outbox
              where enqueued_at > case when $1 = 'scheduled' then now() else '-infinity' end
                and enqueued_at <= case when $1 = 'scheduled' or $8::text is not null and not $4 then 'infinity' else now() end
-               and ($8 is null or parent_id = $8)
+               and ($8 is null or parent_id in (select unnest(tailcar_outbox.tailcar_family($8))))
                and ($1::text is null or tailcar_outbox.tailcar_state(status, enqueued_at, null, null) = $1)
                and ($2::text is null or job_type = $2)
                and ($3::text is null or destination = $3)
@@ -158,7 +158,8 @@ impl Filter {
         Ok(found)
     }
 
-    /// Returns the ids of the matching jobs that wait for their parts, by destination and then oldest first.
+    /// Returns the ids of the matching jobs that wait for their parts, by destination and then oldest first. Within a
+    /// family they are only sorted by age, which puts each before its own parts.
     pub(super) async fn waiting_parents(
         &self,
         db: &mut PgConnection,
@@ -176,9 +177,9 @@ impl Filter {
              where ($1::text is null or waiting.destination = $1)
                and ($2::text is null or waiting.job_type = $2)
                and ($3::text is null or job.group_name = $3)
-               and ($4::text is null or job.parent_id = $4)
+               and ($4::text is null or job.parent_id in (select unnest(tailcar_outbox.tailcar_family($4))))
                and ($5::bigint is null or job.created_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $5))
-             order by waiting.destination, waiting_since
+             order by case when $4 is null then waiting.destination end, waiting_since
              limit $6
             "#,
             self.destination,
@@ -189,6 +190,40 @@ impl Filter {
             limit,
         );
         Ok(found.fetch_all(db).fault_point("filter::waiting_parents").await?)
+    }
+
+    /// Returns the ids of the matching jobs that can be moved, in the order in which they would run.
+    pub(super) async fn misplaced_jobs(
+        &self,
+        db: &mut PgConnection,
+        limit: i64,
+    ) -> Result<Vec<String>, Error> {
+        let found = sqlx::query_scalar!(
+            r#"
+            -- filter::misplaced_jobs
+            select job_id as "job_id!"
+              from (select job_id, job_type, destination, sequence from tailcar_outbox.outbox where claimed_by is null
+                    union all
+                    select job_id, job_type, destination, null from tailcar_outbox.job_waiting) as unfinished
+              join tailcar_outbox.tailcar_job_type as known using (job_type)
+             cross join lateral (select group_name, parent_id, created_at from tailcar_outbox.job where job_id = unfinished.job_id) as job
+             where unfinished.destination <> known.destination
+               and ($1::text is null or unfinished.destination = $1)
+               and ($2::text is null or job_type = $2)
+               and ($3::text is null or group_name = $3)
+               and ($4::text is null or parent_id in (select unnest(tailcar_outbox.tailcar_family($4))))
+               and ($5::bigint is null or created_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $5))
+             order by coalesce((select place from tailcar_outbox.tailcar_turn where job_id = unfinished.job_id), sequence)
+             limit $6
+            "#,
+            self.destination,
+            self.job_type,
+            self.group,
+            self.parent.as_ref().map(JobId::as_str),
+            self.as_of,
+            limit,
+        );
+        Ok(found.fetch_all(db).fault_point("filter::misplaced_jobs").await?)
     }
 
     /// Returns the ids of the unsent integration events that match, oldest first. They count as queued, but only for a filter that

@@ -28,6 +28,7 @@ const SHOWN_BYTES_MAX: usize = 128 * 1024;
 ///
 /// `step` is the last step that the job has committed, and `parts` has a parent's counts. `progress` comes from the one or else the
 /// other. `parent` is the job that this one is a part of. Reading them costs the same however many parts there are.
+/// `belongs_in` is the destination of the job's type, if that is another.
 ///
 /// The fields of a row are named like its columns. Besides `started_at`, `lease_ended` and `snoozed`, the result has these
 /// fields:
@@ -97,6 +98,9 @@ pub(crate) async fn text(db: impl PgExecutor<'_>, job_id: &JobId) -> Result<Opti
                                          'state', tailcar_outbox.tailcar_state(status, enqueued_at, dead_reason, dismissed_at))
                                 from tailcar_outbox.tailcar_job_detail
                                where job_id = job.parent_id),
+                   'belongs_in', (select destination
+                                    from tailcar_outbox.tailcar_job_type
+                                   where job_type = job.job_type and destination <> job.destination),
                    'turn', tailcar_outbox.tailcar_turn_of(job_id),
                    'window', (select to_json(w)
                                 from tailcar_outbox.collection_window w

@@ -7,9 +7,10 @@
 use std::time::Duration;
 
 use chrono::{DateTime, Datelike, Utc};
-use sqlx::PgExecutor;
+use sqlx::PgPool;
 use sqlx::types::Json;
 
+use super::order::read_committed;
 use super::wire::{Action, Outcomes, Report};
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -34,12 +35,8 @@ pub fn lasts_until_resumed(end: DateTime<Utc>) -> bool {
 /// Keeps the destination's jobs from starting for `duration` from now, or else until it is resumed, in place of any earlier pause.
 /// The outcome is `paused`, or `missing` if the destination is unknown: it has no row in the table `lane`, because no relay sends
 /// to it.
-pub async fn pause(
-    db: impl PgExecutor<'_>,
-    order: &LaneOrder,
-    duration: Option<Duration>,
-) -> Result<Report, Error> {
-    let row = sqlx::query!(
+pub async fn pause(db: &PgPool, order: &LaneOrder, duration: Option<Duration>) -> Result<Report, Error> {
+    let statement = sqlx::query!(
         r#"
         -- lane::pause
         with paused as (
@@ -59,10 +56,8 @@ pub async fn pause(
         order.who,
         order.why,
         duration.map(|duration| duration.as_secs_f64()),
-    )
-    .fetch_one(db)
-    .fault_point("lane::pause")
-    .await?;
+    );
+    let row = read_committed(db, async |tx| statement.fetch_one(tx).await).fault_point("lane::pause").await?;
     Ok(Report {
         action: Action::Pause,
         action_id: row.action_id,
@@ -79,8 +74,8 @@ pub async fn pause(
 /// During a pause, jobs normally wait in the outbox, where they are free as soon as it ends. But if a consumer finds a job's event
 /// locked, it keeps the message invisible until the time at which the pause was to end. So that such a job need not wait that long,
 /// a job whose message has already been sent gets a new one.
-pub async fn resume(db: impl PgExecutor<'_>, order: &LaneOrder) -> Result<Report, Error> {
-    let row = sqlx::query!(
+pub async fn resume(db: &PgPool, order: &LaneOrder) -> Result<Report, Error> {
+    let statement = sqlx::query!(
         r#"
         -- lane::resume
         with resumed as (
@@ -116,10 +111,9 @@ pub async fn resume(db: impl PgExecutor<'_>, order: &LaneOrder) -> Result<Report
         order.who,
         order.why,
         WOKEN_MAX,
-    )
-    .fetch_one(db)
-    .fault_point("lane::resume")
-    .await?;
+    );
+    let row =
+        read_committed(db, async |tx| statement.fetch_one(tx).await).fault_point("lane::resume").await?;
     Ok(Report {
         action: Action::Resume,
         action_id: row.action_id,

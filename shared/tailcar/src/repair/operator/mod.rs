@@ -1,5 +1,5 @@
 //! The actions of an operator, the person who looks after the jobs. They can inspect jobs, redrive dead jobs (run them again) or
-//! dismiss them (accept them as dead), cancel, hasten, delete or copy jobs, and pause or resume a destination.
+//! dismiss them (accept them as dead), cancel, hasten, move, delete or copy jobs, and pause or resume a destination.
 //!
 //! The module takes one JSON request and returns one JSON response. An invalid request changes nothing, and its error says why.
 //! Each change commits in one transaction with its row in the audit log, which says who made the change and why.
@@ -17,6 +17,7 @@ mod hazards;
 pub mod inspect;
 mod key_order;
 pub mod lane;
+pub mod move_jobs;
 pub mod order;
 mod parents;
 mod permission;
@@ -106,6 +107,7 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: Request) -
         OperatorRequest::Dismiss { order } => dismiss::dismiss(db, order).await?.of(action),
         OperatorRequest::Cancel { order } => cancel::cancel(db, order).await?.of(action),
         OperatorRequest::RunNow { order } => run_now::run_now(db, order).await?.of(action),
+        OperatorRequest::Move { order } => move_jobs::move_jobs(db, order).await?.of(action),
         OperatorRequest::Delete { order } => delete_and_copy::delete(db, order).await?,
         OperatorRequest::Copy { order, payload } => {
             delete_and_copy::copy(db, order, payload.as_deref()).await?
@@ -123,6 +125,7 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: Request) -
         OperatorRequest::Dismiss { .. } | OperatorRequest::Cancel { .. } if report.dry_run => {
             notes_on_removal(db, &report).await
         }
+        OperatorRequest::Move { .. } if report.dry_run => Ok(move_jobs::notes(&report)),
         OperatorRequest::Delete { .. } if report.dry_run => parents::notes(db, &report).await,
         OperatorRequest::Copy { .. } if report.dry_run => copies::notes_on_copy(db, &report).await,
         _ => Ok(vec![]),
@@ -131,6 +134,7 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: Request) -
     // jobs have been changed, and an error would suggest that they have not.
     let mut notes = if report.dry_run { notes? } else { notes.unwrap_or_default() };
     notes.extend(parents::advice(&report));
+    notes.extend(move_jobs::advice(&report));
     if !notes.is_empty() {
         report.notes.get_or_insert_default().extend(notes);
     }
@@ -169,6 +173,7 @@ async fn refuse_unknown_preview(db: &PgPool, request: &OperatorRequest) -> Resul
         OperatorRequest::Dismiss { order } => (Action::Dismiss, order),
         OperatorRequest::Cancel { order } => (Action::Cancel, order),
         OperatorRequest::RunNow { order } => (Action::RunNow, order),
+        OperatorRequest::Move { order } => (Action::Move, order),
         // The SQL functions that delete and copy check their previews themselves, and the other actions have none.
         _ => return Ok(()),
     };

@@ -5,7 +5,7 @@
 //! also records it in the audit log, even in a dry run, so that no job is changed by hand without a name and a reason.
 
 use serde_json::{Value, json};
-use sqlx::{PgConnection, PgPool};
+use sqlx::{PgConnection, PgPool, PgTransaction};
 
 pub use super::filter::Filter;
 use super::select::{Selected, select};
@@ -110,6 +110,26 @@ fn by_group<O: JobOutcome>(outcomes: &[(String, O)], changed: &[String], over_li
     groups
 }
 
+/// Begins the transaction of an action. Above read committed, an action on busy jobs would never get through.
+///
+/// The transaction keeps the locks that it has while it waits for another, so that wait needs a limit. The limit is set here, because
+/// a transaction pooler does not keep the settings of a session.
+async fn begin(db: &PgPool) -> sqlx::Result<PgTransaction<'static>> {
+    db.begin_with("begin isolation level read committed; set local lock_timeout = '5s'").await
+}
+
+/// Runs an action that is a single statement in [such a transaction](begin).
+pub(super) async fn read_committed<T>(
+    db: &PgPool,
+    statement: impl AsyncFnOnce(&mut PgConnection) -> sqlx::Result<T>,
+) -> sqlx::Result<T> {
+    let mut tx = begin(db).await?;
+    match statement(&mut tx).await {
+        Ok(done) => tx.commit().await.map(|()| done),
+        Err(error) => tx.rollback().await.and(Err(error)),
+    }
+}
+
 /// Selects the jobs of `order`, calls `change` with their ids, and records the order and its result in the audit log, all in one
 /// transaction.
 pub(super) async fn carry_out<O: JobOutcome>(
@@ -118,9 +138,7 @@ pub(super) async fn carry_out<O: JobOutcome>(
     order: &Order,
     change: impl AsyncFnOnce(&mut PgConnection, &[String]) -> Result<Vec<(String, O)>, Error>,
 ) -> Result<OrderReport<O>, Error> {
-    // The transaction keeps the locks that it has while it waits for another, so that wait needs a limit. The limit is set here,
-    // because a transaction pooler does not keep the settings of a session.
-    let mut tx = db.begin_with("begin; set local lock_timeout = '5s'").await?;
+    let mut tx = begin(db).await?;
     let done = async {
         let Selected { job_ids, changed, over_limit, dismissed, duplicate_ids } =
             select(&mut tx, action, order).await?;

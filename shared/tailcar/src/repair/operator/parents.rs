@@ -103,7 +103,8 @@ async fn about_parts(db: &PgPool, job_ids: &[&str]) -> Result<Vec<String>, Error
         let id = &parent.job_id;
         match (parent.is_waiting, parent.open) {
             (false, _) => Some(format!(
-                "Job {id:.12} will wait again, and the parts that were cancelled with it are restored."
+                "Job {id:.12} will wait again, and the parts that were cancelled with it are restored. One that has used its only \
+                 attempt comes back dead."
             )),
             (true, ..=0) => None,
             (true, 1) => {

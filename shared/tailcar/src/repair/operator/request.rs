@@ -36,6 +36,8 @@ pub enum OperatorRequest {
     Cancel { order: Order },
     /// Make jobs that wait for a later time due at once.
     RunNow { order: Order },
+    /// Give unfinished jobs their type's destination.
+    Move { order: Order },
     /// Remove finished jobs with their data.
     Delete { order: Order },
     /// Enqueue a job's work again, with `payload` or else with its own.
@@ -96,6 +98,7 @@ impl OperatorRequest {
             Action::Dismiss => Self::Dismiss { order },
             Action::Cancel => Self::Cancel { order },
             Action::RunNow => Self::RunNow { order },
+            Action::Move => Self::Move { order },
             Action::Delete => Self::Delete { order },
             Action::Copy => Self::Copy { order, payload: request.payload },
             Action::Pause => Self::Pause { order: lane, duration: request.seconds.map(Duration::from_secs) },
@@ -243,7 +246,7 @@ fn require(rules: impl IntoIterator<Item = Rule>) -> Result<(), BadRequest> {
 
 /// Returns the rules for a filter. A field that does not apply to the action is refused, because ignoring it would select more
 /// jobs than the operator meant.
-fn rules_for_filter(filter: &RequestFilter, action: Action) -> [Rule; 3] {
+fn rules_for_filter(filter: &RequestFilter, action: Action) -> [Rule; 4] {
     let is_for_waiting = matches!(action, Action::Cancel | Action::RunNow);
     let describes_dead = filter.reason.is_some()
         || filter.cause.is_some()
@@ -252,6 +255,10 @@ fn rules_for_filter(filter: &RequestFilter, action: Action) -> [Rule; 3] {
         matches!(state, "scheduled" | "queued" | "retrying") || state == "waiting" && action == Action::Cancel
     };
     [
+        (
+            action != Action::Move || !describes_dead,
+            "a move's filter accepts only destination, job_type, group and parent",
+        ),
         (
             !(is_for_waiting && describes_dead),
             "this action's filter accepts only state, destination, job_type, group and parent",

@@ -56,13 +56,18 @@ pub(super) async fn select(tx: &mut PgConnection, action: Action, order: &Order)
             }
             (filter.dead_jobs(&mut *tx, None, &skipped, *limit).await?, None)
         }
+        Selection::Filter { filter, limit } if action == Action::Move => {
+            (filter.misplaced_jobs(tx, *limit).await?, None)
+        }
+        Selection::Filter { filter, limit } if action == Action::RunNow => {
+            (filter.unfinished_jobs(tx, true, *limit).await?, None)
+        }
         Selection::Filter { filter, limit } => {
-            let mut ids = filter.unfinished_jobs(tx, action == Action::RunNow, *limit).await?;
-            if action == Action::Cancel {
-                let room = |ids: &[String]| *limit - i64::try_from(ids.len()).unwrap_or(*limit);
-                ids.extend(filter.waiting_parents(tx, room(&ids)).await?);
-                ids.extend(filter.unsent_events(tx, room(&ids)).await?);
-            }
+            let room = |ids: &[String]| *limit - i64::try_from(ids.len()).unwrap_or(*limit);
+            // A nested parent comes first. If an earlier action cancelled its parts, it would be released before its turn.
+            let mut ids = filter.waiting_parents(tx, *limit).await?;
+            ids.extend(filter.unfinished_jobs(tx, false, room(&ids)).await?);
+            ids.extend(filter.unsent_events(tx, room(&ids)).await?);
             (ids, None)
         }
     };

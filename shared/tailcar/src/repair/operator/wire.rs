@@ -22,6 +22,8 @@ pub enum Action {
     Cancel,
     /// Makes jobs that wait for a later time due at once.
     RunNow,
+    /// Gives unfinished jobs the destination that their type has now.
+    Move,
     /// Removes finished jobs with their data. It has to be enabled.
     Delete,
     /// Enqueues a job's work again under a new key. It has to be enabled.
@@ -40,6 +42,7 @@ impl Action {
             Self::Dismiss => "dismiss",
             Self::Cancel => "cancel",
             Self::RunNow => "run_now",
+            Self::Move => "move",
             Self::Delete => "delete",
             Self::Copy => "copy",
             Self::Pause => "pause",
@@ -55,6 +58,7 @@ impl Action {
             Self::Dismiss => Outcome::Dismissed,
             Self::Cancel => Outcome::Cancelled,
             Self::RunNow => Outcome::Woken,
+            Self::Move => Outcome::Moved,
             Self::Delete => Outcome::Deleted,
             Self::Copy => Outcome::Copied,
             Self::Pause => Outcome::Paused,
@@ -159,7 +163,7 @@ pub struct RequestFilter {
     pub job_type: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// The id of the job whose parts are selected.
+    /// The id of the job whose parts are selected, at any depth.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "_pages", schema(value_type = Option<String>))]
     pub parent: Option<JobId>,
@@ -229,6 +233,7 @@ pub enum Outcome {
     Dismissed,
     Cancelled,
     Woken,
+    Moved,
     Deleted,
     Copied,
     /// The job is the copy that the action has made.
@@ -241,6 +246,10 @@ pub enum Outcome {
     NotDead,
     NotWaiting,
     NotPaused,
+    /// The job is in its type's destination already.
+    InPlace,
+    /// The job cannot be moved, because no pipeline has declared its type.
+    UnknownType,
     /// The job is a part, and stays dead because its parent has been released.
     ParentReleased,
     /// The job is a part, and is not redriven because its parent is cancelled.
@@ -284,6 +293,10 @@ pub enum Entry {
         job_id: String,
         state: String,
     },
+    Moved {
+        job_id: String,
+        destination: String,
+    },
     Pause {
         destination: String,
         until: String,
@@ -298,9 +311,10 @@ impl Entry {
     pub fn name(&self) -> &str {
         match self {
             Self::Name(name) | Self::Pause { destination: name, .. } => name,
-            Self::Redriven { job_id, .. } | Self::InStatus { job_id, .. } | Self::InState { job_id, .. } => {
-                job_id
-            }
+            Self::Redriven { job_id, .. }
+            | Self::Moved { job_id, .. }
+            | Self::InStatus { job_id, .. }
+            | Self::InState { job_id, .. } => job_id,
         }
     }
 }

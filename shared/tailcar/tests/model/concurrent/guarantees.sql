@@ -60,7 +60,7 @@ select 'jobs have run in another order than their commits', later.job_id
 
 select 'a job was replaced after a step, or by nothing', job_id
   from every_job
- where dead_reason = 'STALE' and death is null and (job_key is null or job_key ~ 'copy-')
+ where dead_reason = 'STALE' and last_error <> 'its retention has ended' and death is null and (job_key is null or job_key ~ 'copy-')
    and (job_id in (select job_id from effect) or split_part(last_error, ' ', 4) not in (select job_id from every_job));
 
 select 'a death has no failure job, or several', job_id

@@ -63,7 +63,7 @@ pub async fn run(db: &PgPool, seed: u64, isolation: &str, transactions: usize) {
     check(db).await;
 }
 
-/// An operator who dismisses every dead job must be left with nothing, as long as time passes.
+/// An operator who dismisses every dead job and moves every misplaced one must be left with nothing, as long as time passes.
 async fn finish_all_jobs(db: &PgPool) {
     let unfinished = "select string_agg(concat_ws(' ', job_id, destination, status, attempt_count, is_parked), e'\\n' order by job_id)
                         from tailcar_job_detail where finished_at is null";
@@ -80,6 +80,7 @@ async fn finish_all_jobs(db: &PgPool) {
             testkit::elapse(db, pipeline::PERIOD + Duration::from_mins(5)).await;
         }
         operator::dismiss_all(db).await;
+        operator::move_misplaced(db, 100).await;
         // Each `elapse` changes every row, so a slow machine needs longer pauses to get anything done between two.
         tokio::time::sleep(Duration::from_millis(50) + since.elapsed() / 2).await;
     }

@@ -7,9 +7,11 @@ use fastrand::Rng;
 use sqlx::PgPool;
 use tailcar::JobId;
 use tailcar::repair::janitor;
-use tailcar::repair::operator::order::{Order, Selection};
+use tailcar::repair::operator::move_jobs::move_jobs;
+use tailcar::repair::operator::order::{Filter, Order, Selection};
 use tailcar::repair::operator::{cancel::cancel, dismiss::dismiss, redrive::redrive, run_now::run_now};
 
+use super::pipeline::MISNAMED;
 use super::{is_conflict, pick};
 use crate::groups::outbox::order;
 
@@ -31,6 +33,13 @@ pub async fn dismiss_all(db: &PgPool) {
     }
 }
 
+pub async fn move_misplaced(db: &PgPool, limit: i64) {
+    let filter = Filter { destination: Some(MISNAMED.to_owned()), ..Filter::default() };
+    let order =
+        Order { selection: Selection::Filter { filter, limit }, ..order("0".repeat(32).parse().unwrap()) };
+    expect_only_conflicts(move_jobs(db, &order).await.map(drop).map_err(Into::into));
+}
+
 fn expect_only_conflicts(result: Result<()>) {
     if let Err(error) = result {
         assert!(is_conflict(error.as_ref()), "{error:#}");
@@ -38,7 +47,7 @@ fn expect_only_conflicts(result: Result<()>) {
 }
 
 async fn try_to_act(db: &PgPool, random: &mut Rng) -> Result<()> {
-    let action = random.u8(..10);
+    let action = random.u8(..12);
     let Some(id) = pick(db, random, if action < 4 { DEAD } else { ANY }).await? else { return Ok(()) };
     match action {
         0..3 => drop(redrive(db, &order(id), None).await?),
@@ -53,6 +62,7 @@ async fn try_to_act(db: &PgPool, random: &mut Rng) -> Result<()> {
             let preview = "select action_id from tailcar_delete_jobs(array[$1], null, 'on call', 'a test')";
             confirm(db, &id, preview, "select tailcar_delete_jobs(null, $1, 'on call', 'a test')").await?;
         }
+        8 | 9 => move_misplaced(db, 2).await,
         _ => remove_old_jobs(db).await?,
     }
     Ok(())

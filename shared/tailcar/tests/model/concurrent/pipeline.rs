@@ -15,6 +15,8 @@ pub const PERIOD: Duration = Duration::from_hours(1);
 const SOON: Duration = Duration::from_millis(20);
 
 const DESTINATIONS: [&str; 5] = ["free", "pairs", "ordered", "latest", "rated"];
+/// No worker runs this destination.
+pub const MISNAMED: &str = "misnamed";
 pub const ORDERED: usize = 2;
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]

@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::Result;
 use chrono::Utc;
 use fastrand::Rng;
+use serde_json::json;
 use sqlx::{PgConnection, PgPool};
 use tailcar::{Cancellation, JobId, JobRequest, Payload};
 
-use super::pipeline::{ORDERED, Plan, Work, any_destination};
+use super::pipeline::{MISNAMED, ORDERED, Plan, Work, any_destination};
 use super::{is_conflict, pick};
 
 const GROUPS: [&str; 3] = ["a", "b", "c"];
@@ -48,12 +49,13 @@ async fn transact(db: &PgPool, mut random: Rng) -> Result<()> {
         .execute(&mut *tx)
         .await?;
     for _ in 0..random.u8(2..5) {
-        match random.u8(..12) {
+        match random.u8(..13) {
             0..2 => enqueue_in_order(&mut tx, &mut random, group).await?,
             2..7 => enqueue(&mut tx, draw_job(&mut random, 0)).await?,
             7 => enqueue_with_key(&mut tx, &mut random).await?,
             8 | 9 => cancel(&mut tx, &mut random).await?,
             10 => change_parts(&mut tx, &mut random).await?,
+            11 => enqueue_misplaced(&mut tx).await?,
             _ => reschedule(&mut tx, &mut random).await?,
         }
         // The snapshot grows old, and the locks are held for a while.
@@ -76,6 +78,20 @@ fn draw_job(random: &mut Rng, depth: u8) -> JobRequest {
 async fn enqueue(tx: &mut PgConnection, job: JobRequest) -> Result<()> {
     let id = job.enqueue(tx).await?.id;
     record(tx, "insert into asked values ($1)", &id).await
+}
+
+/// The parent and one of its parts wait for an operator to move them, while the other part runs and adds a third.
+async fn enqueue_misplaced(tx: &mut PgConnection) -> Result<()> {
+    let parts = json!([
+        { "job_type": "free", "payload": Plan { steps: 2, adds_part: true, ..Plan::default() } },
+        { "job_type": "pairs", "payload": Plan::default(), "destination": MISNAMED },
+    ]);
+    let enqueue = sqlx::query_scalar(
+        "select job_id from tailcar_enqueue_parent('pairs', $1, null, $2, destination => $3)",
+    );
+    let enqueue = enqueue.bind(json!(Plan { is_root: true, ..Plan::default() })).bind(parts).bind(MISNAMED);
+    let id: String = enqueue.fetch_one(&mut *tx).await?;
+    record(tx, "insert into asked values ($1)", &id.parse()?).await
 }
 
 /// The lock on the account's row makes the numbers follow the commits.

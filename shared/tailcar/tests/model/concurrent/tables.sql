@@ -30,9 +30,8 @@ begin
     insert into public.removed
     select *, current_setting('test.is_janitor', true) = 'on'
               and (dead_reason <> 'STALE' and dismissed_at is null
-                   -- Nothing is promised for the parts of a parent that was cancelled, even if it is being restored just now.
                    or exists (select from tailcar_outbox.tailcar_job_detail as parent
-                               where parent.job_id = old.parent_id and finished_at is null and redrive_generation = 0))
+                               where parent.job_id = old.parent_id and status <> 'SUCCEEDED' and dead_reason is distinct from 'STALE'))
       from tailcar_outbox.tailcar_job_detail
      where job_id = old.job_id;
     return old;

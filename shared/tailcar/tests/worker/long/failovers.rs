@@ -40,7 +40,10 @@ async fn handler_that_hangs_until_the_server_ends_its_transaction_loses_an_attem
     until_true(&db, "select last_error is not null from jobs").await;
 
     worker.stop().await;
-    assert_eq!(text(&db, "select (status, last_error ~ 'idle-in-transaction') from jobs").await, "(DEAD,t)");
+    assert_eq!(
+        text(&db, "select (dead_reason, last_error ~ 'idle-in-transaction') from jobs").await,
+        "(IDLE_TRANSACTION,t)"
+    );
 }
 
 #[testkit::test(OwnSchema)]

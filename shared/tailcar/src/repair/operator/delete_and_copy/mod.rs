@@ -10,7 +10,7 @@ use sqlx::PgPool;
 
 #[cfg(feature = "_pages")]
 pub(super) use self::notes::advice;
-use super::order::{Order, Selection};
+use super::order::{Order, Selection, read_committed};
 use super::wire::{Action, Report};
 use super::{BadRequest, Error, copies};
 use crate::fault::FaultPoint;
@@ -58,7 +58,8 @@ pub(super) async fn delete(db: &PgPool, order: &Order) -> Result<Report, Error> 
         order.who,
         order.why,
     );
-    let recorded = statement.fetch_one(db).fault_point("delete_and_copy::delete").await.map_err(refusal)?;
+    let step = read_committed(db, async |tx| statement.fetch_one(tx).await);
+    let recorded = step.fault_point("delete_and_copy::delete").await.map_err(refusal)?;
     recorded.report(Action::Delete, order.dry_run, false)
 }
 
@@ -83,7 +84,8 @@ pub(super) async fn copy(db: &PgPool, order: &Order, payload: Option<&str>) -> R
         order.why,
         copies::LOCK,
     );
-    let recorded = statement.fetch_one(db).fault_point("delete_and_copy::copy").await.map_err(refusal)?;
+    let step = read_committed(db, async |tx| statement.fetch_one(tx).await);
+    let recorded = step.fault_point("delete_and_copy::copy").await.map_err(refusal)?;
     recorded.report(Action::Copy, order.dry_run, payload.is_some())
 }
 

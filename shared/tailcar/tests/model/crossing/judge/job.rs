@@ -49,6 +49,9 @@ pub struct Job {
     /// The steps whose rows its handlers have committed.
     pub effects: Vec<i32>,
     pub parent_id: Option<String>,
+    /// The parent under which a copy has replaced it.
+    pub former_parent_id: Option<String>,
+    pub has_inherited_group: bool,
     pub counts_dead: bool,
     pub is_released: bool,
     /// A parent's parts: all, succeeded, dead and cancelled.

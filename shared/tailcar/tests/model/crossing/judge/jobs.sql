@@ -1,5 +1,5 @@
 -- What the judge knows of each job. $1 is the retention, and $2 the quiet time of the limit `latest`.
-select job.job_id as id, job_key as key, job.job_type, group_name as "group", payload::text,
+select job.job_id as id, job.job_key as key, job.job_type, job.group_name as "group", job.payload::text,
        job.status, dead_reason, dismissed_at is not null as is_dismissed,
        job.redrive_generation as generation, job.attempt_count as attempts, job.max_attempts, job.claimed_by as token,
        (job.lease_until > now()) is true as is_leased,
@@ -12,13 +12,15 @@ select job.job_id as id, job_key as key, job.job_type, group_name as "group", pa
        job.turn_group is not null as has_turn, job.is_parked,
        coalesce(job_step.step, 0) as step,
        array(select step from effect where effect.job_id = job.job_id order by step) as effects,
-       job.parent_id, counts_dead is true as counts_dead, released_at is not null as is_released,
+       job.parent_id, request.former_parent_id, request.has_inherited_group is true as has_inherited_group,
+       counts_dead is true as counts_dead, released_at is not null as is_released,
        case when job_parent.job_id is not null then
            (select array[parts, succeeded, dead, cancelled] from tailcar_part_counts(job.job_id))
        end as part_counts,
-       death ->> 'job_id' as reported_id, (death ->> 'redrive_generation')::integer as reported_generation,
-       death ->> 'reason' as reported_reason
+       job.death ->> 'job_id' as reported_id, (job.death ->> 'redrive_generation')::integer as reported_generation,
+       job.death ->> 'reason' as reported_reason
   from tailcar_job_detail as job
+  join job as request on request.job_id = job.job_id
   left join outbox on outbox.job_id = job.job_id
   left join job_step on job_step.job_id = job.job_id
   left join job_parent on job_parent.job_id = job.job_id

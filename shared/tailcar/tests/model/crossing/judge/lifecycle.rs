@@ -6,7 +6,10 @@ use crate::model::crossing::Reached;
 pub fn check(change: &Change<'_>, reached: &mut Reached) {
     let cause = change.cause;
     for job in change.created() {
-        let has_cause = matches!(cause, Cause::Enqueue) || change.is_copy(job) || job.is_failure_job();
+        let has_cause =
+            matches!((cause, &job.parent_id), (Cause::Enqueue, _) | (Cause::Attempts(_), Some(_)))
+                || change.is_copy(job)
+                || job.is_failure_job();
         assert!(has_cause, "{cause:?} has created {job}");
         assert!(matches!(job.state(), "PENDING" | "WAITING") && job.attempts == 0, "{job} is new");
     }
@@ -49,7 +52,10 @@ fn is_explained(change: &Change<'_>, was: &Job, job: &Job) -> bool {
         }
         Cause::Refusal(id) => id == job.id && job.state() == "UNSENDABLE",
         Cause::Expiry => expires,
-        Cause::Nothing | Cause::Enqueue | Cause::Copy { .. } | Cause::Deletion(_) | Cause::Retention => false,
+        Cause::Retention => {
+            was.is_settled() && was.is_past_retention && was.part_counts.is_some() && job.is_stale()
+        }
+        Cause::Nothing | Cause::Enqueue | Cause::Copy { .. } | Cause::Deletion(_) => false,
     }
 }
 

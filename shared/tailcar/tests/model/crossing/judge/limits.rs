@@ -23,7 +23,7 @@ impl Job {
 
     /// Whether the limit `latest` applies to it.
     fn is_debounced(&self) -> bool {
-        self.job_type == PLAIN.name && self.group.is_some()
+        self.job_type == PLAIN.name && self.group.is_some() && !self.has_inherited_group
     }
 
     /// Whether the later jobs of an ordered group wait for it.
@@ -87,13 +87,20 @@ impl Limits {
         }
     }
 
+    /// A job without a group has no turn in a destination without a limit, so it may lose its place there.
+    pub fn note_move(&mut self, job: &Job, tick: usize) {
+        if job.group.is_none() {
+            self.histories.insert(job.id.clone(), History::new(0, tick));
+        }
+    }
+
     pub(super) fn check(&mut self, change: &Change<'_>, reached: &mut Reached) {
         for job in change.started().filter(|job| !job.is_failure_job()) {
             self.check_start(job, change, reached);
         }
         self.record(change, reached);
         for (_, job) in change.pairs().filter(|(was, job)| job.is_stale() && !was.is_stale()) {
-            if !job.is_failure_job() {
+            if !job.is_failure_job() && !matches!(change.cause, Cause::Retention) {
                 self.check_replacement(job, change.after);
                 reached.note_if(true, "job is replaced by a later one");
                 reached.note_if(job.parent_id.is_some(), "part is replaced by a later job");
@@ -193,8 +200,8 @@ impl Limits {
                 Turns::Latest => {
                     admitted > 0
                         || job.is_debounced() && group().any(is_not_quiet)
-                        // A job that has committed a step cannot be replaced, so a newer one waits for it.
-                        || group().any(|other| other.status == "RETRY" && other.step > 0 && !other.is_due)
+                        // A newer job waits for one that it cannot replace.
+                        || group().any(|other| other.status == "RETRY" && (other.step > 0 || other.has_inherited_group) && !other.is_due)
                 }
             }
     }

@@ -198,6 +198,10 @@ impl Judge {
         }
     }
 
+    pub fn note_move(&mut self, job: &Job) {
+        self.limits.note_move(job, self.tick);
+    }
+
     pub fn note_run_now(&mut self, job: &Job) {
         self.limits.end_pause_by(job);
     }

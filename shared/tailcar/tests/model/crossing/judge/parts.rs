@@ -53,6 +53,14 @@ impl Parts {
                 reached.note_if(is_held, "dead part holds its parent");
             }
         }
+        for part in change.created().filter(|job| job.has_inherited_group && !change.is_copy(job)) {
+            assert_eq!(
+                part.group,
+                change.after[part.parent_id.as_ref().unwrap()].group,
+                "{part} has the wrong group"
+            );
+            reached.note_if(true, "part takes its parent's group");
+        }
         self.check_counts(change);
         self.check_cancellations(change, reached);
     }
@@ -92,9 +100,16 @@ impl Parts {
                 );
                 self.cancelled_with_parent.extend((!was.is_settled()).then(|| part.id.clone()));
             } else if parent_was.is_cancelled() && parent.is_waiting_for_parts() {
-                // A job with a single attempt must not start twice.
-                let returns = self.cancelled_with_parent.contains(&part.id) && !was.has_used_only_attempt();
-                assert_eq!(!part.is_finished(), returns, "restoring {parent} left {was} as {part}");
+                // A job with a single attempt must not start twice, nor may its parent run without it unnoticed.
+                let returns = self.cancelled_with_parent.remove(&part.id);
+                let expected =
+                    (returns && !was.has_used_only_attempt(), returns && was.has_used_only_attempt());
+                let is_dead_again = part.awaits_operator() && !was.awaits_operator();
+                assert_eq!(
+                    (!part.is_finished(), is_dead_again),
+                    expected,
+                    "restoring {parent} left {was} as {part}"
+                );
                 reached.note_if(returns, "part is restored with its parent");
             }
             if !part.is_finished() {

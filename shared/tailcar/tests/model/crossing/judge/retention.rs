@@ -1,6 +1,6 @@
 //! A job is kept until it is deleted, or until nobody has needed it for the length of the retention.
 
-use super::{Cause, Change};
+use super::{Cause, Change, Job};
 use crate::model::crossing::Reached;
 
 pub fn check(change: &Change<'_>, reached: &mut Reached) {
@@ -9,12 +9,18 @@ pub fn check(change: &Change<'_>, reached: &mut Reached) {
         let (may_go, must_go) = match change.cause {
             Cause::Deletion(ids) => (ids.contains(&was.id), ids.contains(&was.id)),
             Cause::Retention if was.is_settled() && was.is_past_retention => {
-                // A parent that may yet run needs its parts. Nothing is promised for one that was cancelled or dismissed.
-                let parent = was.parent_id.as_ref().map(|parent| &change.before[parent]);
-                let is_needed = parent.is_some_and(|parent| !parent.is_settled());
+                // A parent that may yet run or be restored needs its parts. It is made STALE before the first of them goes.
+                let may_run = |job: &Job| job.status != "SUCCEEDED" && !job.is_stale();
+                let parent = was
+                    .parent_id
+                    .as_ref()
+                    .or(was.former_parent_id.as_ref())
+                    .and_then(|parent| change.before.get(parent));
+                let is_needed = parent.is_some_and(may_run);
+                let keeps_parts = may_run(was) && change.before.values().any(|part| part.is_part_of(was));
                 reached.note_if(is_needed, "old part is kept for its parent");
                 reached.note_if(is_removed, "old job is removed");
-                (!is_needed, parent.is_none_or(|parent| parent.status == "SUCCEEDED" || parent.is_stale()))
+                (!is_needed && !keeps_parts, !is_needed && !keeps_parts)
             }
             _ => (false, false),
         };

@@ -50,6 +50,14 @@ impl World {
         let mut tx = self.db.begin_with(AssertSqlSafe(begin)).await.unwrap();
         let effect = sqlx::query("insert into effect select job_id, $2 from job where job_id = $1");
         effect.bind(&attempt.job_id).bind(attempt.step).execute(&mut *tx).await.unwrap();
+        if let Some(parent) = job.as_ref().and_then(|job| job.parent_id.as_ref())
+            && !self.refuses_parts(&self.judge.jobs[parent])
+            && self.random.bool()
+        {
+            let add = sqlx::query("select tailcar_add_parts($1, $2::text::json)").bind(parent);
+            add.bind(self.draw_parts(false).to_string()).execute(&mut *tx).await.unwrap();
+            self.judge.reached.note_if(true, "part adds parts");
+        }
         let finish = sqlx::query(finish).bind(&attempt.job_id).bind(attempt.token).bind(attempt.step);
         let finished = finish.execute(&mut *tx).await;
         tx.commit().await.unwrap();

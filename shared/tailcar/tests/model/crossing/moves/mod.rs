@@ -45,6 +45,7 @@ macro_rules! moves {
 pub const ALL: &[Move] = moves! {
     enqueue: 10, Nobody;
     enqueue_parent: 4, Nobody;
+    enqueue_misplaced_parent: 1, Relay;
     repeat_request: 2, Relay;
     add_parts: 3, Everybody;
     end_writer: 6, Nobody;
@@ -72,6 +73,7 @@ pub const ALL: &[Move] = moves! {
     redrive: 6, Everybody;
     dismiss: 2, Everybody;
     run_now: 2, Everybody;
+    move_there_and_back: 3, Everybody;
     copy: 4, Everybody;
     delete: 2, Everybody;
     pause_or_resume: 1, Everybody;

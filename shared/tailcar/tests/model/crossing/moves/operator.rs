@@ -3,6 +3,7 @@
 use serde_json::Value;
 use tailcar::repair::operator::dismiss::dismiss;
 use tailcar::repair::operator::lane::{self, LaneOrder};
+use tailcar::repair::operator::move_jobs::{Moving, move_jobs};
 use tailcar::repair::operator::order::Order;
 use tailcar::repair::operator::redrive::{Redriven, redrive};
 use tailcar::repair::operator::run_now::{Waking, run_now};
@@ -57,6 +58,39 @@ impl World {
             assert!(self.now(&job).is_due, "{job} still waits");
             self.judge.note_run_now(&job);
         }
+    }
+
+    /// Returns whether the job was moved.
+    pub(super) async fn move_job(&self, id: &str) -> bool {
+        let moved = move_jobs(&self.db, &order(id.parse().unwrap())).await.unwrap();
+        matches!(moved.outcomes[0].1, Moving::Moved(_))
+    }
+
+    /// A deploy gives a job's type another destination, and is rolled back. The operator moves the job each time.
+    pub async fn move_there_and_back(&mut self) {
+        let wants_family = self.random.bool();
+        let is_wanted = |job: &Job| {
+            !job.is_finished() && (!wants_family || job.parent_id.is_some() || job.part_counts.is_some())
+        };
+        let Some(job) = self.pick_mostly(is_wanted) else { return };
+        let may_move = !job.is_finished() && job.token.is_none();
+        for destination in ["elsewhere", SYNC] {
+            let deploy = sqlx::query("update tailcar_job_type set destination = $1").bind(destination);
+            deploy.execute(&self.db).await.unwrap();
+            assert_eq!(self.move_job(&job.id).await, may_move, "{job}");
+        }
+        if !may_move {
+            return self.observe(Cause::Nothing).await;
+        }
+        self.observe(Cause::Order(&job.id)).await;
+        let (now, status) = (self.now(&job), if job.is_waiting_for_parts() { "WAITING" } else { "PENDING" });
+        assert_eq!(
+            (&*now.status, now.generation, now.attempts, now.step),
+            (status, job.generation + 2, 0, job.step),
+            "{job}"
+        );
+        self.judge.note_move(&job);
+        self.judge.reached.note_if(job.parent_id.is_some(), "part is moved");
     }
 
     /// The operator confirms the preview twice, which must make only one copy.

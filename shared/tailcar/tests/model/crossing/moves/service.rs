@@ -59,7 +59,7 @@ impl World {
         }
     }
 
-    fn draw_parts(&mut self, may_nest: bool) -> Value {
+    pub(super) fn draw_parts(&mut self, may_nest: bool) -> Value {
         let count = self.random.choice([0, 1, 1, 2, 2, 3]).unwrap();
         let draw_part = |_| {
             let request = self.draw_request();
@@ -77,6 +77,12 @@ impl World {
     /// Dead parts cannot be counted if the parts run in order.
     fn draw_dead_parts(&mut self) -> &'static str {
         if self.judge.rules().turns != Turns::InOrder && self.one_in(3) { "count" } else { "hold" }
+    }
+
+    /// A nested parent may have inherited that it counts dead parts, and is then let off.
+    pub(super) fn refuses_parts(&self, parent: &Job) -> bool {
+        let may_inherit = parent.parent_id.as_ref().is_some_and(|above| self.judge.jobs[above].counts_dead);
+        parent.counts_dead && !may_inherit && self.judge.rules().turns == Turns::InOrder
     }
 
     pub async fn enqueue(&mut self) {
@@ -103,6 +109,17 @@ impl World {
         self.commit_now_or_later(Writer { tx, created }).await;
     }
 
+    /// An operator moves the parent at once, and its notes stay in a destination that has no host.
+    pub async fn enqueue_misplaced_parent(&mut self) {
+        let request = self.draw_request();
+        let enqueue = "select job_id from tailcar_enqueue_parent($1, $2, $3, $4::text::jsonb, destination => 'misnamed')";
+        let created =
+            sqlx::query_scalar(enqueue).bind(request.job_type).bind(request.payload()).bind(&request.key);
+        let id: String = created.bind(self.draw_parts(true).to_string()).fetch_one(&self.db).await.unwrap();
+        assert!(self.move_job(&id).await);
+        self.observe(Cause::Enqueue).await;
+    }
+
     /// A key stands for one job for as long as that is kept, and is free again afterwards.
     pub async fn repeat_request(&mut self) {
         let Some(request) = self.random.choice(&self.requests).cloned() else { return };
@@ -127,8 +144,7 @@ impl World {
     pub async fn add_parts(&mut self) {
         let Some(parent) = self.pick_mostly(Job::is_waiting_for_parts) else { return };
         let (parts, mut tx) = (self.draw_parts(false), self.db.begin().await.unwrap());
-        let cannot_count =
-            parent.counts_dead && self.judge.rules().turns == Turns::InOrder && parts != json!([]);
+        let cannot_count = self.refuses_parts(&parent) && parts != json!([]);
         let add = sqlx::query_scalar("select job_id from tailcar_add_parts($1, $2::text::json)");
         let added = add.bind(&parent.id).bind(parts.to_string()).fetch_all(&mut *tx).await;
         assert_eq!(added.is_ok(), parent.is_waiting_for_parts() && !cannot_count, "{parent}: {added:?}");

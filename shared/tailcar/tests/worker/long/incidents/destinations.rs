@@ -26,16 +26,16 @@ async fn missing_queue() -> (String, impl AsyncFn()) {
 }
 
 #[testkit::test(OwnSchema)]
-async fn job_in_a_misnamed_destination_runs_once_it_is_cancelled_and_copied(db: PgPool) {
+async fn job_in_a_misnamed_destination_runs_once_it_is_moved(db: PgPool) {
     let service = Service::quick();
     let worker = Running::spawn(service.worker(&db));
     worker.until_health("200").await;
     execute(&db, "select tailcar_enqueue_job('call', destination => 'cals')").await;
 
-    let problem = expect_problem(&db, &["Nothing can be sent to cals", "cancel the job and copy it"]).await;
+    let problem =
+        expect_problem(&db, &["Nothing can be sent to cals", "tailcar move --destination cals"]).await;
 
-    act(&db, "cancel", "true").await;
-    act(&db, "copy", "true").await;
+    act(&db, "move", "true").await;
     until_true(&db, &format!("{ALL_DONE} where destination = 'calls'")).await;
     expect_cure(&db, "blocked", &problem).await;
     worker.stop().await;
@@ -82,12 +82,7 @@ async fn queue_that_cannot_be_received_is_a_problem_until_a_minute_after_it_can(
 }
 
 #[testkit::test(OwnSchema)]
-async fn jobs_of_a_removed_destination_run_once_an_unused_type_declares_it_again(db: PgPool) {
-    #[derive(Serialize, Deserialize)]
-    struct Unused {}
-    impl Payload for Unused {
-        const TYPE: JobType = JobType::new("unused").destination("calls");
-    }
+async fn jobs_of_a_removed_destination_run_once_they_are_moved(db: PgPool) {
     let old = Running::spawn(Service::quick().worker(&db));
     old.until_health("200").await;
     let worker = deploy(old, after_the_move(&db)).await;
@@ -95,15 +90,10 @@ async fn jobs_of_a_removed_destination_run_once_an_unused_type_declares_it_again
     execute(&db, "update tailcar_limit set held_until = now() where destination = 'calls'").await;
 
     let problem =
-        expect_problem(&db, &["calls was removed from the pipeline, but still has 3 jobs", "an unused type"])
+        expect_problem(&db, &["calls was removed from the pipeline, but still has 3 jobs", "tailcar move"])
             .await;
 
-    let declared = || {
-        Pipeline::new()
-            .external(async |_: Job<MovedCall>| anyhow::Ok(()))
-            .external(async |_: Job<Unused>| anyhow::Ok(()))
-    };
-    let worker = deploy(worker, Worker::new(pool(&db, 4), declared)).await;
+    act(&db, "move", "true").await;
     until_true(&db, ALL_DONE).await;
     expect_cure(&db, "stalled", &problem).await;
     worker.stop().await;
