@@ -53,6 +53,21 @@ def test_listener_announces_the_objects_of_each_commit_once_when_others_can_see_
     assert (run(outbox, sessions, handle).status, heard) == ("SUCCEEDED", [(name, 1) for name in "abcd"])
 
 
+@pytest.mark.parametrize("forget", [lambda info: info.pop("added"), lambda info: info["added"].clear()], ids=["pop", "clear"])
+def test_rollback_between_two_commits_drops_only_its_own_entries(outbox, forget):
+    heard = []
+    collecting(sessions := sessionmaker(), heard.append)
+    sa.event.listen(sessions, "after_rollback", lambda session: forget(session.info))
+
+    def handle(job, session):
+        for name, end in {"first": session.commit, "undone": session.rollback, "last": session.commit}.items():
+            session.add(Effect(job_id=name))
+            session.flush()
+            end()
+
+    assert (run(outbox, sessions, handle).status, heard) == ("SUCCEEDED", ["first", "last"])
+
+
 def test_savepoint_is_not_announced_if_its_transaction_is_rolled_back(outbox):
     heard = []
     replacing(sessions := sessionmaker(), heard.append)

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
 
+from sqlalchemy import event
 from sqlalchemy.orm import Session
 
 from .._connections.driver import call_back
@@ -32,6 +33,8 @@ class HeldListeners:
         self.commits: list[_Commit] = []
         self._committed: set[object] = set()
         self._loaded: dict[int, tuple[object, dict[str, object]]] = {}
+        self._contents: dict[int, tuple[object, object]] = {}
+        """Each container among the marks, and what it held at the latest commit."""
         session.dispatch.after_commit = self
 
     def __getattr__(self, name: str) -> Any:
@@ -41,12 +44,23 @@ class HeldListeners:
         for listener in filter(is_builtin, self._listeners):
             listener(session)
         if held := [listener for listener in self._listeners if not is_builtin(listener)]:
+            if not self.commits:
+                event.listen(session, "after_soft_rollback", self._keep_contents)
             added = {name: value for name, value in vars(session).items() if name not in SQLALCHEMYS_OWN}
             self.commits.append(_Commit(session.get_transaction(), held, (dict(session.info), added)))
+            for value in (*session.info.values(), *added.values()):
+                if isinstance(value, list | set | dict):
+                    self._contents[id(value)] = value, value.copy()
             for each in session:
                 self._loaded.setdefault(id(each), (each, {}))[1].update(vars(each))
         if self.commits and not session.in_nested_transaction():
             self._committed.add(session.get_transaction())
+
+    def _keep_contents(self, *_: object) -> None:
+        """The undone work may have added to a container that an earlier commit needs, and a listener may have emptied it."""
+        changed = {key: committed for key, (now, committed) in self._contents.items() if now != committed}
+        for marks in (marks for commit in self.commits for marks in commit.marks):
+            marks.update({name: changed[id(value)] for name, value in marks.items() if id(value) in changed})
 
     def release(self, errors: list[BaseException], session: Session) -> None:
         for each, values in self._loaded.values():
