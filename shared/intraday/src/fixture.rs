@@ -1,6 +1,15 @@
-//! A folder for tests.
+//! A folder and a dataset for tests.
 
 use std::path::PathBuf;
+use std::sync::LazyLock;
+
+use crate::config::{Config, Dataset, location::BUNDLED};
+
+/// The shipped dataset, in UTC.
+pub(crate) static IN_UTC: LazyLock<Dataset> = LazyLock::new(|| Dataset {
+    zone: tailcar::zone::Zone::utc(),
+    ..Config::load(BUNDLED).unwrap().datasets.remove(0)
+});
 
 /// Deleted when it is dropped.
 pub(crate) struct Folder(PathBuf);

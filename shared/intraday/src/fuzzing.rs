@@ -30,7 +30,7 @@ pub fn collector(bytes: &[u8]) {
 
 /// Every item can be stored and shown. A document without items has an error.
 pub fn feed(bytes: &[u8]) {
-    let parsed = feeds::parse(bytes, &origin("feed.xml"), tailcar::zone::Zone::utc());
+    let parsed = feeds::parse(bytes, &origin("feed.xml"), CONFIG.dataset("us8").unwrap());
     assert!(
         !parsed.items.is_empty() || !parsed.errors.kept.is_empty(),
         "a feed without items and without an error"

@@ -14,6 +14,7 @@ mod news;
 mod provider;
 mod ranges;
 mod undated;
+mod unread;
 mod windows;
 mod wire;
 

@@ -83,9 +83,7 @@ impl Shape {
         let fields = known.iter().filter_map(place).collect();
         drop(places);
         Self {
-            encoding: table.optional("encoding", "a character set such as euc-kr", |value| {
-                Encoding::for_label(value.as_str()?.as_bytes())
-            }),
+            encoding: table.optional("encoding", "a character set such as euc-kr", encoding),
             rows: table.optional("rows", PATH, parsed),
             empty: table.optional("empty", PATH, parsed),
             columns: table.list("columns", "a text", |value| value.as_str().map(str::to_owned)),
@@ -132,6 +130,21 @@ impl Shape {
         let price = self.price_unit.and_then(|unit| price.checked_mul(unit)).unwrap_or(price);
         self.price_decimals.map_or(price, |decimals| price.round_dp(decimals).normalize())
     }
+}
+
+/// Also takes the names that Python and Windows use, which the Encoding Standard lacks.
+fn encoding(value: &toml::Value) -> Option<&'static Encoding> {
+    let name = value.as_str()?.to_ascii_lowercase();
+    let label = match name.as_str() {
+        "cp932" => "shift_jis",
+        "cp936" => "gbk",
+        "cp949" => "euc-kr",
+        "cp950" => "big5",
+        "latin-1" => "latin1",
+        "utf-8-sig" => "utf-8",
+        other => other,
+    };
+    Encoding::for_label(label.as_bytes())
 }
 
 /// The shortest decimal that is the same 32-bit float. `None` if `price` is no such float, so that all its digits are real.

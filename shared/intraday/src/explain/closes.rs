@@ -31,6 +31,13 @@ pub struct Close {
 /// The closes of each symbol, oldest first, one per window.
 pub type Closes = BTreeMap<String, Vec<Close>>;
 
+struct Row {
+    symbol: String,
+    at: DateTime<Utc>,
+    session: NaiveDate,
+    price: Decimal,
+}
+
 /// Leaves out what a backfill stored, and symbols without a bar in any of `starts`.
 pub async fn read(
     tx: &mut PgConnection,
@@ -38,11 +45,11 @@ pub async fn read(
     symbols: &[String],
     starts: &[DateTime<Utc>],
 ) -> Result<Closes, sqlx::Error> {
-    let rows = sqlx::query!(
+    let rows = sqlx::query_as!(
+        Row,
         r#"
         -- explain::closes::read
-        select asked.symbol as "symbol!", win.window_start as "window_start!", win.session_date as "session_date!",
-               bar.close
+        select asked.symbol as "symbol!", win.window_start as "at!", win.session_date as "session!", bar.close as price
           from tailcar_outbox.collection_window as win
          cross join unnest($2::text[]) as asked (symbol)
           -- "offset 0" makes the planner look up each bar, where a join may read all symbols of a window.
@@ -63,15 +70,16 @@ pub async fn read(
     .fault_point("explain::closes::read")
     .await?;
 
+    Ok(by_symbol(rows))
+}
+
+fn by_symbol(mut rows: Vec<Row>) -> Closes {
+    rows.sort_by_key(|row| row.at);
     let mut closes = Closes::new();
-    for row in rows {
-        let close = Close { at: row.window_start, session: row.session_date, price: row.close };
-        closes.entry(row.symbol).or_default().push(close);
+    for Row { symbol, at, session, price } in rows {
+        closes.entry(symbol).or_default().push(Close { at, session, price });
     }
-    for closes in closes.values_mut() {
-        closes.sort_by_key(|close| close.at);
-    }
-    Ok(closes)
+    closes
 }
 
 /// How many windows are searched for a symbol's last close: two weeks' for 250 symbols, and one session's for thousands.
@@ -79,17 +87,18 @@ pub fn windows_searched(dataset: &Dataset) -> i64 {
     i64::try_from((LOOKUPS_MAX / dataset.instruments.len().max(1)).max(WINDOWS_MIN)).unwrap_or(i64::MAX)
 }
 
-/// The last close of each of `symbols` before the minute `end`, leaving out what a backfill stored.
+/// The last three closes of each of `symbols` before the minute `end`, leaving out what a backfill stored.
 pub async fn last_before(
     tx: &mut PgConnection,
     dataset: &Dataset,
     symbols: &[String],
     end: DateTime<Utc>,
-) -> Result<BTreeMap<String, Close>, sqlx::Error> {
+) -> Result<Closes, sqlx::Error> {
     if symbols.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let rows = sqlx::query!(
+    let rows = sqlx::query_as!(
+        Row,
         r#"
         -- explain::closes::last_before
         with recent as (
@@ -107,14 +116,14 @@ pub async fn last_before(
          cross join unnest($2::text[]) as asked (symbol)
          cross join lateral (select win.window_start, bar.close
                                from unnest(starts) with ordinality as win (window_start, place)
-                              -- "offset 0" makes the planner look up each bar, and stop at the first.
+                              -- "offset 0" makes the planner look up each bar, and stop at the third.
                               cross join lateral (select close
                                                     from price_bar
                                                    where dataset = $1 and window_start = win.window_start
                                                      and symbol = asked.symbol and not from_backfill
                                                   offset 0) as bar
                               order by place
-                              limit 1) as newest
+                              limit 3) as newest
         "#,
         dataset.name,
         symbols,
@@ -125,8 +134,5 @@ pub async fn last_before(
     .fetch_all(tx)
     .fault_point("explain::closes::last_before")
     .await?;
-    Ok(rows
-        .into_iter()
-        .map(|row| (row.symbol, Close { at: row.at, session: row.session, price: row.price }))
-        .collect())
+    Ok(by_symbol(rows))
 }

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use tailcar::zone::Zone;
 use utoipa::ToSchema;
 
-use super::evidence::{Benchmark, News, TriggerEvidence};
-use super::relevance::Role;
+use super::evidence::{Benchmark, News, OtherMove, TriggerEvidence};
+use super::relevance::{Basis, Role};
 use super::trigger::{Direction, Rule};
 use crate::input::printable::shortened;
 
@@ -22,6 +22,7 @@ pub const TEXT_BYTES_MAX: usize = 2_000;
 const CAUSE_BYTES_MAX: usize = 700;
 const TITLE_CHARS_MAX: usize = 140;
 const LINK_BYTES_MAX: usize = 200;
+const NO_CAUSE: &str = "No cause was found";
 /// A 32-bit float is exact to so many digits.
 const PRICE_DIGITS: u32 = 6;
 
@@ -70,7 +71,8 @@ impl Explanation {
 
 pub fn verdict(evidence: &TriggerEvidence) -> ExplanationVerdict {
     let TriggerEvidence { prices, market, .. } = evidence;
-    if evidence.cause().is_some() && !market.accounts_for(prices.change, prices.threshold) {
+    let has_own_cause = evidence.cause().is_some_and(|cause| cause.basis != Some(Basis::Market));
+    if has_own_cause && !market.accounts_for(prices.change, prices.threshold) {
         ExplanationVerdict::News
     } else if market.leads(prices.change) {
         ExplanationVerdict::MarketMove
@@ -90,6 +92,7 @@ pub fn text(evidence: &TriggerEvidence, zone: Zone, cause: Option<String>) -> St
             .iter()
             .map(|ratio| format!("This may be a {ratio} split rather than a change in value.")),
     );
+    lines.extend(together(&prices.peers));
     lines.push(cause.filter(|cause| cause.len() <= CAUSE_BYTES_MAX).unwrap_or_else(|| judgement(evidence)));
     let mut ending = vec![what_others_did(evidence, news.len() + 2)];
     ending.extend(prices.after.last().map(|last| {
@@ -105,6 +108,17 @@ pub fn text(evidence: &TriggerEvidence, zone: Zone, cause: Option<String>) -> St
     let mut text = [lines, ending].concat().join("\n");
     text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
     text
+}
+
+/// As in "It moved together with LORN -4 %, KELD -5.2 %."
+pub(crate) fn together(peers: &[OtherMove]) -> Option<String> {
+    (!peers.is_empty()).then(|| format!("It moved together with {}.", listed(peers)))
+}
+
+fn listed(moves: &[OtherMove]) -> String {
+    let names: Vec<_> =
+        moves.iter().map(|other| format!("{} {}", other.symbol, signed(other.change))).collect();
+    names.join(", ")
 }
 
 /// As in "fell 2 % within 30 minutes".
@@ -143,44 +157,35 @@ fn what_happened(evidence: &TriggerEvidence, zone: Zone) -> String {
 }
 
 fn judgement(evidence: &TriggerEvidence) -> String {
-    let symbol = &evidence.subject.key.symbol;
-    let role = evidence.news.first().map(|news| news.role);
-    if evidence.choice.is_some() {
-        let follows =
-            !evidence.subject.key.is_market() && verdict(evidence) == ExplanationVerdict::MarketMove;
-        let choice = match role {
-            Some(Role::Cause) => "A model chose the headline that may explain it:",
-            _ => "A model found no cause among the headlines.",
-        };
-        return format!("{}{choice}", if follows { "It moved with the market. " } else { "" });
-    }
-    if evidence.subject.key.is_market() {
-        return match role {
-            Some(Role::Cause) => "News about the market may explain it:",
-            _ => "No headline gives a reason for it.",
-        }
-        .to_owned();
-    }
-    let news = match role {
-        Some(Role::Cause) => format!("news about {symbol} may have added to it"),
-        Some(Role::Contrary) => format!("the move runs against the news about {symbol}"),
-        Some(Role::Mention) if evidence.news[0].time_unknown => {
-            format!("the time of the news about {symbol} is unknown")
-        }
-        Some(Role::Mention) => format!("no reason was recognised in the news about {symbol}"),
-        None if !evidence.has_name => {
-            format!("no news has the ticker {symbol}, and the configuration has no name to look for")
-        }
-        None if evidence.prices.extended_hours.is_some() => {
-            format!("no news about {symbol} was found since the close")
-        }
-        None => format!("no news about {symbol} was found for this session or the night before"),
+    let (key, best) = (&evidence.subject.key, evidence.news.first());
+    let (symbol, role) = (&key.symbol, best.map(|news| news.role));
+    let follows = !key.is_market() && verdict(evidence) == ExplanationVerdict::MarketMove;
+    let about = match best.and_then(|news| news.basis) {
+        Some(Basis::Sector) => "its sector",
+        basis if basis == Some(Basis::Market) || key.is_market() => "the market",
+        _ => symbol,
     };
-    match verdict(evidence) {
-        ExplanationVerdict::News => format!("News about {symbol} may explain it:"),
-        ExplanationVerdict::MarketMove => format!("It moved with the market; {news}."),
-        ExplanationVerdict::NoCauseFound => format!("No cause was found: {news}."),
-    }
+    let judgement = match role {
+        Some(Role::Cause) if evidence.choice.is_some() => {
+            "A model chose the headline that may explain it:".to_owned()
+        }
+        _ if evidence.choice.is_some() => "A model found no cause among the headlines.".to_owned(),
+        Some(Role::Cause) => format!("News about {about} may explain it:"),
+        _ if key.is_market() || follows => "No headline gives a reason for it.".to_owned(),
+        Some(Role::Contrary) => format!("{NO_CAUSE}: the move runs against the news about {symbol}."),
+        Some(Role::Mention) if evidence.news[0].time_unknown => {
+            format!("{NO_CAUSE}: the time of the news about {symbol} is unknown.")
+        }
+        Some(Role::Mention) => format!("{NO_CAUSE}: nothing ties the news about {symbol} to this move."),
+        None if !evidence.has_name => {
+            format!(
+                "{NO_CAUSE}: no headline has the ticker {symbol}, and the configuration has no name to look for."
+            )
+        }
+        // A source may be failing, so it says nothing about the news that exist.
+        None => format!("{NO_CAUSE}: nothing about {symbol} has been collected since the previous close."),
+    };
+    format!("{}{judgement}", if follows { "It moved with the market. " } else { "" })
 }
 
 fn citation(news: &News, number: usize, zone: Zone) -> String {
@@ -237,12 +242,10 @@ fn what_others_did(
         (false, true) => "symbols",
         (false, false) => "other symbols",
     };
-    let names: Vec<String> =
-        market.moving.iter().map(|other| format!("{} {}", other.symbol, signed(other.change))).collect();
-    let names = match names.len() {
+    let names = match market.moving.len() {
         0 => String::new(),
-        count if count < market.moved => format!(", led by {}", names.join(", ")),
-        _ => format!(": {}", names.join(", ")),
+        count if count < market.moved => format!(", led by {}", listed(&market.moving)),
+        _ => format!(": {}", listed(&market.moving)),
     };
     format!(
         "{parts} {} of {} {symbols} {} by at least {}{names} [{number}].",

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Subject;
 use super::closes::Close;
-use super::relevance::{Basis, Role};
+use super::relevance::{Basis, Role, tenths};
 use super::tone::Tone;
+use super::trigger::MARKET;
 use crate::config::{EventKind, ExtendedHours};
 
 /// How [`News::matched`] begins if it rests on a provider's ticker, and not on the text.
@@ -60,6 +61,9 @@ pub struct Prices {
     pub misses_close: bool,
     /// The ratio of an undeclared split that would look like this move.
     pub likely_split: Option<String>,
+    /// The symbols that moved together with it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<OtherMove>,
     /// The closes shortly before the crossing, oldest first.
     pub before: Vec<Price>,
     /// The close that confirmed a jump. Later ones would make the evidence depend on when it was gathered.
@@ -152,6 +156,23 @@ impl Market {
     /// Whether it also leaves less than `threshold` of `change` to be explained.
     pub fn accounts_for(&self, change: Decimal, threshold: Decimal) -> bool {
         self.leads(change) && self.part().is_some_and(|part| change.abs() - part.abs() < threshold)
+    }
+
+    /// The others that moved about as far beyond the market as `change`. Without a benchmark, the market may be just them.
+    pub fn peers(&self, change: Decimal) -> impl Iterator<Item = &OtherMove> {
+        let part = self.part().filter(|_| !self.leads(change)).unwrap_or_default();
+        let is_known = !(self.sampled || self.benchmark.is_some() && self.leads(change));
+        self.moving.iter().filter(move |other| {
+            let [one, other] = [change, other.change].map(|change| (change - part).abs());
+            is_known && one.min(other) >= one.max(other) * tenths(4)
+        })
+    }
+
+    /// The symbols whose news may explain a company's `change` too. A sampled market has too many moves for that.
+    pub fn related(&self, change: Decimal) -> Vec<&str> {
+        let peers: Vec<_> = self.peers(change).map(|peer| peer.symbol.as_str()).collect();
+        let is_shared = !peers.is_empty() || self.leads(change) && !self.sampled;
+        peers.into_iter().chain(is_shared.then_some(MARKET)).collect()
     }
 }
 

@@ -13,7 +13,7 @@ use super::evidence::{Market, News, Price, Prices, TAGGED, TriggerEvidence};
 use super::market::{Moves, Sample};
 use super::relevance::{Period, Role};
 use super::tone::Tone;
-use super::trigger::{Context, Rule, TriggerKey, Values};
+use super::trigger::{Context, MARKET, Rule, TriggerKey, Values};
 use super::{Subject, closes, split};
 use crate::config::calendar::WINDOW;
 use crate::config::{Dataset, ExtendedHours};
@@ -43,6 +43,11 @@ pub async fn evidence(
         key.rule == Rule::PreviousClose && values.extended_hours != Some(ExtendedHours::AfterClose);
     let bars_of = if values.extended_hours.is_some() { &dataset.extended_name() } else { &dataset.name };
     let declared_split = dataset.triggers.split(&key.symbol, values.session).filter(|_| is_overnight);
+    let before = before(tx, bars_of, key).await?;
+    // A price that has got there bar by bar was not split.
+    let is_gap =
+        values.extended_hours.is_some() || before.iter().all(|price| price.at <= values.reference_at);
+    let peers = market.peers(values.r#move()).filter(|_| !key.is_market()).cloned().collect();
     let prices = Prices {
         reference: Price { at: values.reference_at, close: values.reference_close },
         crossing: Price { at: key.at, close: values.close },
@@ -52,8 +57,9 @@ pub async fn evidence(
         own_move: market.part().map(|part| values.r#move() - part),
         misses_close: key.rule == Rule::PreviousClose && !dataset.is_close(values.reference_at),
         split_adjusted: declared_split.is_some(),
-        likely_split: split::likely(values.r#move()).filter(|_| is_overnight && !key.is_market()),
-        before: before(tx, bars_of, key).await?,
+        likely_split: split::likely(values.r#move()).filter(|_| is_overnight && is_gap && !key.is_market()),
+        peers,
+        before,
         after: after.into_iter().map(Price::from).collect(),
     };
     let instrument = dataset.instruments.iter().find(|instrument| instrument.symbol == key.symbol);
@@ -63,21 +69,24 @@ pub async fn evidence(
         None if key.is_market() => Vec::new(),
         None => former_names(tx, &key.symbol, &period).await?,
     };
-    let of = Move {
-        key,
-        names: &names,
-        period,
-        moving: values.reference_at..key.at + WINDOW,
-        follows_market: market.accounts_for(prices.change, threshold),
-    };
+    let mut found = Vec::new();
+    for symbol in news_symbols(key, values.r#move(), &market) {
+        found.extend(findings(tx, dataset, symbol, &period).await?);
+    }
+    let of = Move { dataset, key, values, threshold, market: &market, names: &names, period };
     Ok(TriggerEvidence {
         subject: subject.clone(),
         prices,
-        news: most_telling(&of, findings(tx, dataset, &of).await?),
+        news: most_telling(&of, &found),
         has_name: !names.is_empty(),
         market,
         choice: None,
     })
+}
+
+/// The symbols whose news are evidence for a trigger.
+pub(super) fn news_symbols<'a>(key: &'a TriggerKey, change: Decimal, market: &'a Market) -> Vec<&'a str> {
+    market.related(change).into_iter().filter(|_| !key.is_market()).chain([key.symbol.as_str()]).collect()
 }
 
 /// The names by which the rules found a symbol that has since left the configuration. Without them, a revision of
@@ -130,11 +139,12 @@ pub(super) async fn market(
         .beside(key, key.rule.floor(dataset).unwrap_or_default()))
 }
 
-/// The findings about the symbol in the newest text of each item that was read.
+/// The findings about `symbol` in the newest text of each item that was read.
 async fn findings(
     tx: &mut PgConnection,
     dataset: &Dataset,
-    of: &Move<'_>,
+    symbol: &str,
+    period: &Period,
 ) -> Result<Vec<Found>, sqlx::Error> {
     let findings = sqlx::query!(
         r#"
@@ -157,16 +167,17 @@ async fn findings(
                         where symbol = $1 and bucket_start > $2::timestamptz - interval '1 hour' and bucket_start < $3)
          order by text.published_at desc, text.item_id, finding.segment_index, finding.finding_index
         "#,
-        of.key.symbol,
-        of.period.published.start,
-        of.period.published.end,
-        of.key.is_market().then_some(&dataset.name),
+        symbol,
+        period.published.start,
+        period.published.end,
+        (symbol == MARKET).then_some(&dataset.name),
     )
     .fetch_all(tx)
     .fault_point("explanation::gather::news")
     .await?;
 
     let found = findings.into_iter().map(|row| Found {
+        symbol: symbol.to_owned(),
         news: News {
             item_id: row.item_id,
             revision: row.revision,

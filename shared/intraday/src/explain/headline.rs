@@ -7,10 +7,11 @@ mod words;
 
 use std::collections::BTreeSet;
 
+use rust_decimal::Decimal;
 use unicode_segmentation::UnicodeSegmentation;
 
 use self::sentence::{Sentence, direction, is_intransitive, names_a_period};
-use self::words::{WORDS, borrowed, lower_case, respelled, words};
+use self::words::{WORDS, borrowed, is_number, lower_case, respelled, words};
 use super::tone::Tone;
 use super::trigger::Direction;
 
@@ -34,6 +35,8 @@ pub enum Mover {
 pub struct Report {
     pub direction: Direction,
     pub has_reason: bool,
+    /// In per cent, if it states that.
+    pub size: Option<Decimal>,
 }
 
 #[derive(Debug)]
@@ -99,6 +102,39 @@ impl Headline {
         self.sentences.iter().any(|sentence| !sentence.names.is_empty())
     }
 
+    /// Whether the company speaks for itself: "Acme cuts its forecast", but not "Lorne cuts its Acme forecast".
+    pub fn is_announcement(&self) -> bool {
+        let lead = |sentence: &Sentence| {
+            Some(
+                sentence.words[..sentence.names.first()?.start]
+                    .iter()
+                    .filter(|word| !is_number(word))
+                    .count(),
+            )
+        };
+        self.sentences.iter().find_map(lead).is_none_or(|words| words <= 1)
+    }
+
+    pub fn tells_of_results(&self) -> bool {
+        self.any(|words| WORDS.results.occur_in(words))
+    }
+
+    /// What it calls the sectors that it tells of, as "chip" for "chip stocks" and "chipmakers".
+    pub fn sector_words(&self) -> Vec<String> {
+        let mut found = Vec::new();
+        for sentence in &self.sentences {
+            for place in sentence.subjects(Mover::Sector) {
+                let before = &sentence.words[place.start.saturating_sub(1)..place.start];
+                let word = sentence.words[place].iter().chain(before).find_map(|word| keyword(word));
+                found.extend(
+                    word.map(|word| word.trim_end_matches("maker").trim_end_matches('주').to_owned()),
+                );
+            }
+        }
+        found.retain(|word| !word.is_empty());
+        found
+    }
+
     /// A preview, an opinion or a question.
     pub fn is_opinion(&self) -> bool {
         self.sentences.iter().any(Sentence::is_opinion)
@@ -139,18 +175,13 @@ impl Headline {
         rest.collect::<Vec<_>>().join(". ")
     }
 
-    /// The words that tell its subject from others, without a plural ending.
+    /// The words that tell its subject from others.
     pub fn keywords(&self) -> BTreeSet<String> {
-        let is_keyword = |word: &str| {
-            word.len() >= KEYWORD_BYTES_MIN
-                && !word.starts_with(|c: char| c.is_ascii_digit())
-                && [&WORDS.common, &WORDS.up, &WORDS.down].iter().all(|list| list.start(&[word]).is_none())
-        };
         let words = self.sentences.iter().flat_map(|sentence| {
             let words = sentence.words.iter().enumerate();
             words.filter(|(at, _)| !sentence.is_name(*at)).map(|(_, word)| word.as_str())
         });
-        words.filter(|word| is_keyword(word)).map(|word| word.trim_end_matches('s').to_owned()).collect()
+        words.filter_map(keyword).map(str::to_owned).collect()
     }
 
     fn any(&self, test: impl Fn(&[&str]) -> bool) -> bool {
@@ -188,6 +219,12 @@ impl Headline {
         (is_stated && !self.is_about_another())
             .then_some(Report { has_reason: report.has_reason || is_reason, ..report })
     }
+}
+
+/// `word` without a plural ending, unless headlines on any subject have it.
+fn keyword(word: &str) -> Option<&str> {
+    let is_common = [&WORDS.common, &WORDS.up, &WORDS.down].iter().any(|list| list.start(&[word]).is_some());
+    (word.len() >= KEYWORD_BYTES_MIN && !is_number(word) && !is_common).then(|| word.trim_end_matches('s'))
 }
 
 #[cfg(test)]

@@ -141,6 +141,8 @@ async fn read(
 ) -> Result<Option<(TriggerEvidence, Values)>, Failure> {
     let dataset = config.dataset_of_job(&subject.dataset)?;
     let Some((values, context)) = rows::lock(db, subject).await? else { return Ok(None) };
-    revise::lock_news(db, config, &[&subject.key.symbol]).await?;
+    let symbols =
+        context.as_ref().map(|context| gather::news_symbols(&subject.key, values.r#move(), &context.market));
+    revise::lock_news(db, config, &symbols.unwrap_or(vec![&subject.key.symbol])).await?;
     Ok(Some((gather::evidence(db, dataset, subject, &values, context).await?, values)))
 }

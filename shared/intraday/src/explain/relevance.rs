@@ -22,8 +22,6 @@ pub const CLOSED_MAX: TimeDelta = TimeDelta::days(14);
 const HALF_WEIGHT_AGE: i64 = 120;
 /// A report tells of the day's move, however late it is written. So many minutes after the move it has half its weight.
 const HALF_WEIGHT_DELAY: i64 = 480;
-/// Routine news is fresh within so many minutes of the move's last one, and has half its weight at twice that.
-const HALF_WEIGHT_DISTANCE: i64 = 30;
 /// News from before the open belongs to the session's own morning if it is younger than this.
 const MORNING: TimeDelta = TimeDelta::hours(6);
 /// A move after the close is reported within this time.
@@ -49,10 +47,13 @@ pub enum Role {
 pub enum Basis {
     /// The headline tells of a move and gives a reason.
     Report,
-    /// It is one of several fresh headlines about one subject.
-    Coverage,
-    /// It has an event and a clear tone.
+    /// It has an event and a clear tone, at a time that fits the move. Stored explanations may have the alias.
+    #[serde(alias = "COVERAGE")]
     Event,
+    /// It is such a report about the company's sector.
+    Sector,
+    /// It is such a report about the market, which has made most of the company's move.
+    Market,
 }
 
 impl Basis {
@@ -60,8 +61,9 @@ impl Basis {
     pub fn label(self, event_kind: &str) -> String {
         match self {
             Self::Report => "report of a move".to_owned(),
-            Self::Coverage => "one of several headlines on a subject".to_owned(),
             Self::Event => format!("{} event", event_kind.to_lowercase()),
+            Self::Sector => "report of its sector's move".to_owned(),
+            Self::Market => "report of the market's move".to_owned(),
         }
     }
 }
@@ -70,7 +72,7 @@ impl Basis {
 #[derive(Clone, Debug)]
 pub struct Period {
     pub published: Range<DateTime<Utc>>,
-    open: DateTime<Utc>,
+    pub(super) open: DateTime<Utc>,
 }
 
 impl Period {
@@ -78,15 +80,8 @@ impl Period {
     /// hours it ends with the next open.
     pub fn around(dataset: &Dataset, at: DateTime<Utc>) -> Self {
         let session = dataset.session_date(at);
-        let (mut open, mut close) = (at, at - WINDOW);
-        while at - close < CLOSED_MAX {
-            match dataset.session_date(close) {
-                None => {}
-                same if same == session => open = close,
-                Some(_) => break,
-            }
-            close -= WINDOW;
-        }
+        let close = previous_close(dataset, at).unwrap_or(at - CLOSED_MAX);
+        let open = dataset.windows_between(close + WINDOW, at).next().unwrap_or(at);
         if dataset.extended_hours(at).is_some() {
             let end = dataset.windows_between(at, at + AFTER_MAX).next().unwrap_or(at + AFTER_MAX);
             return Self { published: close..end.max(at + AFTER), open };
@@ -127,9 +122,11 @@ impl Period {
     }
 }
 
-/// From 0 to 1: the freshness of routine news for a move whose last minute is `at`.
-pub fn closeness(published_at: DateTime<Utc>, at: DateTime<Utc>) -> Decimal {
-    decay((published_at - at).abs() - TimeDelta::minutes(HALF_WEIGHT_DISTANCE), HALF_WEIGHT_DISTANCE)
+/// The last window of the session before the minute `at`, which may be outside any.
+pub fn previous_close(dataset: &Dataset, at: DateTime<Utc>) -> Option<DateTime<Utc>> {
+    let session = dataset.session_date(at);
+    let mut earlier = (1..).map(|minutes| at - WINDOW * minutes).take_while(|start| at - *start < CLOSED_MAX);
+    earlier.find(|start| dataset.session_date(*start).is_some_and(|date| Some(date) != session))
 }
 
 fn decay(age: TimeDelta, half_weight_minutes: i64) -> Decimal {

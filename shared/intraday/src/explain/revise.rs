@@ -1,4 +1,4 @@
-//! Has explanations revised when the news about their symbol change.
+//! Has explanations revised when the news about their symbol, or about one that it has moved with, change.
 //!
 //! A news job cannot see a trigger that is not committed yet, nor can that trigger's explain job see uncommitted news.
 //! So both lock the symbol before they read, and whichever comes second sees the other.
@@ -9,11 +9,15 @@
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
+use rust_decimal::Decimal;
 use sqlx::PgConnection;
+use sqlx::types::Json;
 use tailcar::fault::FaultPoint;
 
 use super::Subject;
 use super::choice::Scope;
+use super::evidence::Market;
+use super::market::SAMPLE_SIZE;
 use super::relevance::{AFTER_MAX, CLOSED_MAX, Period};
 use super::trigger::{MARKET, TriggerKey};
 use crate::config::Config;
@@ -80,33 +84,52 @@ pub async fn affected(
     titles: &[Title],
     mentions: &[Mention],
 ) -> Result<BTreeMap<Subject, Interval>, sqlx::Error> {
-    if config.chooser().is_none() {
-        return of_symbols(tx, config, mentions).await;
+    let (chooses, found) =
+        (config.chooser().is_some(), mentions.iter().map(|(symbol, _)| symbol.clone()).collect::<Vec<_>>());
+    if found.is_empty() && !chooses {
+        return Ok(BTreeMap::new());
     }
-    lock_news(tx, config, &[]).await?;
-    let found: Vec<String> = mentions.iter().map(|(symbol, _)| symbol.clone()).collect();
-    let mut shown_for = Vec::new();
-    for (title, published_at) in titles {
-        for dataset in &config.datasets {
-            let mut symbols = moved(tx, &dataset.name, *published_at).await?;
-            symbols.retain(|symbol| Scope::new(dataset, symbol).relation(title, &found).is_some());
-            shown_for.extend(symbols.into_iter().map(|symbol| (symbol, *published_at)));
+    lock_news(tx, config, &found.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+    let mut bears_on = mentions.to_vec();
+    for dataset in
+        config.datasets.iter().filter(|dataset| chooses || dataset.instruments.len() <= SAMPLE_SIZE)
+    {
+        for (title, published_at) in titles {
+            for Moved { symbol, change, market } in moved(tx, &dataset.name, *published_at).await? {
+                let related =
+                    market.as_ref().zip(change).map_or_default(|(market, change)| market.related(change));
+                if found.iter().any(|one| related.contains(&one.as_str()))
+                    || chooses && Scope::new(dataset, &symbol).relation(title, &found).is_some()
+                {
+                    bears_on.push((symbol, *published_at));
+                }
+            }
         }
     }
-    of_symbols(tx, config, &shown_for).await
+    of_symbols(tx, config, &bears_on).await
 }
 
-/// The symbols with a trigger for which news of this time may count.
+struct Moved {
+    symbol: String,
+    /// These two are left out if the market is sampled, since nothing is related then.
+    change: Option<Decimal>,
+    market: Option<Json<Market>>,
+}
+
+/// The triggers for which news of this time may count.
 async fn moved(
     tx: &mut PgConnection,
     dataset: &str,
     published_at: DateTime<Utc>,
-) -> Result<Vec<String>, sqlx::Error> {
-    sqlx::query_scalar!(
+) -> Result<Vec<Moved>, sqlx::Error> {
+    sqlx::query_as!(
+        Moved,
         r#"
         -- explain::revise::moved
-        select distinct symbol
+        select distinct symbol, change as "change?", market as "market: Json<Market>"
           from price_trigger
+          left join lateral (select move as change, context -> 'market' as market
+                              where context -> 'market' -> 'sampled' = 'false' and symbol <> $4) as whole on true
          where dataset = $1
            -- Anywhere on earth.
            and session_date between $2::date - 1 and $3::date + 1
@@ -115,6 +138,7 @@ async fn moved(
         dataset,
         (published_at - AFTER_MAX).date_naive(),
         (published_at + CLOSED_MAX).date_naive(),
+        MARKET,
     )
     .fetch_all(tx)
     .fault_point("explain::revise::moved")
@@ -126,13 +150,9 @@ async fn of_symbols(
     config: &Config,
     mentions: &[Mention],
 ) -> Result<BTreeMap<Subject, Interval>, sqlx::Error> {
-    if mentions.is_empty() {
-        return Ok(BTreeMap::new());
-    }
     let datasets: Vec<&str> = config.datasets.iter().map(|dataset| dataset.name.as_str()).collect();
     let (symbols, times): (Vec<&str>, Vec<_>) =
         mentions.iter().map(|(symbol, at)| (symbol.as_str(), *at)).unzip();
-    lock_news(tx, config, &symbols).await?;
     let rows = sqlx::query!(
         r#"
         -- explain::revise::affected

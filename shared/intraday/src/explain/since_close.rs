@@ -6,7 +6,7 @@ use rust_decimal::Decimal;
 use sqlx::PgConnection;
 
 use super::evidence::TriggerEvidence;
-use super::relevance::CLOSED_MAX;
+use super::relevance::previous_close;
 use super::trigger::{Rule, change};
 use super::{closes, gather};
 use crate::config::Dataset;
@@ -25,10 +25,7 @@ pub(super) async fn read(
     if key.rule == Rule::PreviousClose {
         return Ok(Some(prices.change));
     }
-    let Some(session) = dataset.session_date(key.at) else { return Ok(None) };
-    let mut earlier =
-        (1..).map(|minutes| key.at - WINDOW * minutes).take_while(|at| key.at - *at < CLOSED_MAX);
-    let Some(close) = earlier.find(|at| dataset.session_date(*at).is_some_and(|date| date < session)) else {
+    let Some((session, close)) = dataset.session_date(key.at).zip(previous_close(dataset, key.at)) else {
         return Ok(None);
     };
     if key.is_market() {

@@ -3,6 +3,8 @@
 //! The `ETag` is a digest of the entries and of `complete`. So it changes when a correction changes the data or when the
 //! last job of the span ends, and at no other time.
 
+use std::ops::Range;
+
 use axum::Json;
 use axum::http::StatusCode;
 use axum::http::header::ETAG;
@@ -16,6 +18,7 @@ use tailcar::job::identity::sha256_hex;
 use utoipa::ToSchema;
 
 use super::asked::{Asked, Position};
+use super::sources;
 use crate::config::calendar::{WINDOW, floor};
 use crate::config::{Config, Dataset};
 use crate::explain::relevance::{AFTER, Period};
@@ -46,7 +49,7 @@ pub struct Answer<T> {
 pub struct Finality {
     /// When this was checked, just before the entries were read.
     pub as_of: DateTime<Utc>,
-    /// Every minute of the span has ended and was collected, and no job of it is open.
+    /// Every minute of the span has ended and was collected, no job of it is open, and no source of news that it needs fails.
     pub complete: bool,
     /// Jobs of the span that are unfinished or wait for a person. With a backlog of 300 or more, all jobs count.
     pub open_jobs: i64,
@@ -127,30 +130,20 @@ impl Finality {
         to: DateTime<Utc>,
         needs: Needs<'_>,
     ) -> Result<Self, sqlx::Error> {
+        let last = floor(to - TimeDelta::microseconds(1));
         let symbols_of = |symbol: Option<&str>| match symbol.and_then(|symbol| dataset.symbol(symbol)) {
             Some(symbol) => vec![symbol],
             None => dataset.instruments.iter().map(|instrument| instrument.symbol.as_str()).collect(),
         };
-        let (symbols, bars_from) = match needs {
-            Needs::NoBars => (Vec::new(), from),
-            Needs::Bars(symbol) => (symbols_of(symbol), from),
-            Needs::BarsAndReferences(symbol) => (symbols_of(symbol), first_cause(dataset, from)),
+        let (symbols, bars_from, inputs) = match needs {
+            Needs::NoBars => (Vec::new(), from, from..to),
+            Needs::Bars(symbol) => (symbols_of(symbol), from, from..to),
+            Needs::BarsAndReferences(symbol) => {
+                (symbols_of(symbol), first_cause(dataset, from), inputs_of_triggers(dataset, from, last))
+            }
         };
         let sources: Vec<&str> = dataset.bars.iter().map(|source| source.name.as_str()).collect();
         let destinations = job_types::ALL.map(|job_type| job_type.name);
-        let last = floor(to - TimeDelta::microseconds(1));
-        // Earlier and later news revise an explanation, and a later bar confirms a jump.
-        let inputs = match needs {
-            Needs::BarsAndReferences(_) => {
-                let newest_of = |dataset: &Dataset| {
-                    dataset.windows_between(from.max(last - TimeDelta::days(1)), last).last()
-                };
-                let newest = newest_of(dataset).max(dataset.extended().as_ref().and_then(newest_of));
-                let end = newest.map(|newest| Period::around(dataset, newest).published.end);
-                Period::around(dataset, from).published.start..end.unwrap_or(last).max(last + AFTER)
-            }
-            Needs::NoBars | Needs::Bars(_) => from..to,
-        };
         let row = sqlx::query!(
             r#"
             -- pages::answer::finality
@@ -218,10 +211,26 @@ impl Finality {
         .await?;
         let ended = dataset.windows_between(from, last.min(row.as_of - WINDOW)).count();
         let missing_minutes = (i64::try_from(ended).unwrap_or(i64::MAX) - row.windows).max(0) + row.with_gaps;
-        let complete =
-            inputs.end.max(last + WINDOW) <= row.as_of && row.open_jobs == 0 && missing_minutes == 0;
+        let lacks_news = !matches!(needs, Needs::Bars(_))
+            && sources::unread(db, dataset)
+                .await?
+                .iter()
+                .any(|(_, read_until)| *read_until < Some(inputs.end));
+        let complete = inputs.end.max(last + WINDOW) <= row.as_of
+            && row.open_jobs == 0
+            && missing_minutes == 0
+            && !lacks_news;
         Ok(Self { as_of: row.as_of, complete, open_jobs: row.open_jobs, missing_minutes })
     }
+}
+
+/// Earlier and later news revise an explanation, and a later bar confirms a jump.
+fn inputs_of_triggers(dataset: &Dataset, from: DateTime<Utc>, last: DateTime<Utc>) -> Range<DateTime<Utc>> {
+    let newest_of =
+        |dataset: &Dataset| dataset.windows_between(from.max(last - TimeDelta::days(1)), last).last();
+    let newest = newest_of(dataset).max(dataset.extended().as_ref().and_then(newest_of));
+    let end = newest.map_or(last, |newest| Period::around(dataset, newest).published.end);
+    Period::around(dataset, from).published.start..end.max(last + AFTER)
 }
 
 /// The first window whose job can change a trigger at `from`.

@@ -62,7 +62,7 @@ impl<'s> Day<'s> {
         let mut triggers = Vec::new();
         for symbol in BTreeSet::from([symbol, MARKET]) {
             let filter = TriggerFilter { symbol: Some(symbol.to_owned()), verdict: None };
-            triggers.extend(triggers::read(db, &session.wanted(filter)).await?);
+            triggers.extend(triggers::read(db, session.dataset, &session.wanted(filter)).await?);
         }
         triggers.sort_by_key(|trigger| (trigger.window_start, trigger.symbol == MARKET));
         let after = Position::before(Period::around(session.dataset, session.span.start).published.start);

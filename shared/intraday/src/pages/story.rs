@@ -11,7 +11,8 @@ use super::session::Session;
 use super::text::{self, clock, coloured_percent, counted, percent};
 use super::triggers::Trigger;
 use crate::config::ExtendedHours;
-use crate::explain::evidence::{Benchmark, OBSERVED_MIN, is_event};
+use crate::explain::compose::together;
+use crate::explain::evidence::{Benchmark, OBSERVED_MIN, OtherMove, is_event};
 use crate::explain::relevance::Basis;
 use crate::explain::trigger::{MARKET, title};
 
@@ -24,6 +25,8 @@ enum Exhibit {
     Prices {
         threshold: Option<Decimal>,
         likely_split: Option<String>,
+        #[serde(default)]
+        peers: Vec<OtherMove>,
     },
     News {
         #[serde(flatten)]
@@ -129,8 +132,9 @@ impl<'s> Story<'s> {
             _ => None,
         });
         html! {
-            @if let Some((_, Exhibit::Prices { likely_split: Some(ratio), .. })) = self.evidence.first() {
-                p { "Possibly a " (ratio) " split." }
+            @if let Some((_, Exhibit::Prices { likely_split, peers, .. })) = self.evidence.first() {
+                @if let Some(ratio) = likely_split { p { "Possibly a " (ratio) " split." } }
+                @if let Some(together) = together(peers) { p { (together) } }
             }
             @match cause {
                 Some(headline) => (headline.show(self.session, &html! { " · chosen by " (self.chooser()) })),
@@ -305,7 +309,7 @@ fn role_badge(role: &str) -> Markup {
         @match role {
             "CAUSE" => span.badge.other { "Possible cause" },
             "CONTRARY" => span.badge.warn { "Against the move" },
-            _ => span.badge { "Mention" },
+            _ => span.badge { "Related" },
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Price moves, each with its explanation and the evidence for it.
 
+use std::fmt::Write;
+
 use axum::response::Response;
 use chrono::{DateTime, Utc};
 use futures::{TryStreamExt, future};
@@ -11,10 +13,12 @@ use tailcar::api::Problem;
 use tailcar::fault::FaultPoint;
 use utoipa::{IntoParams, ToSchema};
 
-use super::answer::{Answer, BYTES_MAX, Entry, Needs};
+use super::answer::{Answer, BYTES_MAX, Entry, Needs, dataset};
 use super::asked::{Asked, Filter, Position, Span, Wanted};
-use crate::config::ExtendedHours;
+use super::sources;
+use crate::config::{Dataset, ExtendedHours};
 use crate::explain::compose::ExplanationVerdict;
+use crate::explain::relevance::Period;
 
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -67,16 +71,33 @@ impl Entry for Trigger {
 /// Sharp moves with their explanations.
 #[utoipa::path(get, path = "/v1/triggers", tag = "market", params(Span, TriggerFilter), responses((status = 200, body = Answer<Trigger>)))]
 pub async fn list(asked: Asked<TriggerFilter>) -> Result<Response, Problem> {
-    asked
-        .answer(
-            Needs::BarsAndReferences(asked.wanted.filter.symbol.as_deref()),
-            read(&asked.db, &asked.wanted),
-        )
-        .await
+    let triggers = read(&asked.db, dataset(&asked.config, &asked.wanted.dataset)?, &asked.wanted);
+    asked.answer(Needs::BarsAndReferences(asked.wanted.filter.symbol.as_deref()), triggers).await
+}
+
+/// An explanation ends with the sources that were not read for it. That is not stored, since it ends without any new headline.
+pub async fn read(
+    db: &PgPool,
+    dataset: &Dataset,
+    wanted: &Wanted<TriggerFilter>,
+) -> Result<Vec<Trigger>, sqlx::Error> {
+    let mut triggers = stored(db, wanted).await?;
+    for (source, read_until) in sources::unread(db, dataset).await? {
+        for Trigger { explanation, window_start, .. } in &mut triggers {
+            let is_unread = read_until < Some(Period::around(dataset, *window_start).published.end);
+            if let Some(text) = explanation.as_mut().filter(|_| is_unread) {
+                let _ = write!(
+                    text,
+                    "\nNews may be missing: the source \"{source}\" fails, and was not read for all of this time."
+                );
+            }
+        }
+    }
+    Ok(triggers)
 }
 
 /// Stops after the first trigger that no longer fits into a response: a thousand long explanations would not fit into memory.
-pub async fn read(db: &PgPool, wanted: &Wanted<TriggerFilter>) -> Result<Vec<Trigger>, sqlx::Error> {
+async fn stored(db: &PgPool, wanted: &Wanted<TriggerFilter>) -> Result<Vec<Trigger>, sqlx::Error> {
     let (mut bytes, mut count) = (0, 0);
     sqlx::query_as!(
         Trigger,

@@ -22,6 +22,8 @@ pub(super) struct Checkpoint<'a> {
     fingerprint: String,
     /// The generation in which each window was scanned.
     pub scanned: BTreeMap<DateTime<Utc>, i32>,
+    /// None was stored with these rules.
+    pub is_new: bool,
 }
 
 impl<'a> Checkpoint<'a> {
@@ -51,10 +53,11 @@ impl<'a> Checkpoint<'a> {
         .fetch_all(&mut *tx)
         .fault_point("price::checkpoint::open")
         .await?;
+        let is_new = rows.is_empty();
         let scanned = rows.into_iter().map(|row| (row.window_start, row.generation)).collect();
-        let mut checkpoint = Self { dataset: &dataset.name, session, fingerprint, scanned };
+        let mut checkpoint = Self { dataset: &dataset.name, session, fingerprint, scanned, is_new };
         let is_gone = |start| windows.binary_search_by_key(start, |window| window.start).is_err();
-        if checkpoint.scanned.is_empty() || checkpoint.scanned.keys().any(is_gone) {
+        if is_new || checkpoint.scanned.keys().any(is_gone) {
             checkpoint.clear(tx).await?;
         }
         Ok(checkpoint)

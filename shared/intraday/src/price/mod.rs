@@ -9,6 +9,8 @@ mod night;
 mod session;
 pub mod triggers;
 
+use std::ops::Range;
+
 use chrono::{DateTime, NaiveDate, Utc};
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -20,7 +22,7 @@ use self::checkpoint::Checkpoint;
 use self::night::Night;
 use self::session::Window;
 use self::triggers::rows;
-use self::triggers::scan::Scan;
+use self::triggers::scan::{Scan, lead_out};
 use self::triggers::writes::{self, Written};
 use crate::config::{Config, Dataset, configured_name};
 use crate::explain::{closes, events, notify};
@@ -55,12 +57,19 @@ impl Handler for PriceHandler {
         let sessions =
             if is_in_session { session::lock(tx, dataset, window.start).await? } else { Vec::new() };
         for session in sessions {
-            let mut windows = session::windows(tx, dataset, session).await?;
+            let lead_out = lead_out(dataset, session).unwrap_or_default();
+            let mut windows = session::windows(tx, dataset, session, &lead_out).await?;
             let checkpoint = Checkpoint::open(tx, dataset, session, &windows).await?;
+            // Rules that were changed overnight must not rewrite the session before.
+            if checkpoint.is_new && lead_out.contains(&window.start) {
+                continue;
+            }
             let until = postpone_excess(&mut windows, checkpoint.scanned.keys().next_back().copied());
             is_behind |= until.is_some();
 
-            changes.push(Update { dataset, session, windows, until, checkpoint }.run(tx, window).await?);
+            changes.push(
+                Update { dataset, session, lead_out, windows, until, checkpoint }.run(tx, window).await?,
+            );
         }
         if let Some(night) = Night::affected_by(dataset, window.start) {
             changes.push(night.update(tx, window).await?);
@@ -102,6 +111,7 @@ fn postpone_excess(windows: &mut Vec<Window>, scanned_until: Option<DateTime<Utc
 struct Update<'a> {
     dataset: &'a Dataset,
     session: NaiveDate,
+    lead_out: Range<DateTime<Utc>>,
     windows: Vec<Window>,
     /// The triggers from this minute on are left alone.
     until: Option<DateTime<Utc>>,
@@ -113,7 +123,8 @@ impl Update<'_> {
         let name = &self.dataset.name;
         let mut changes = self.checkpoint.record(tx, &self.windows).await?;
         let is_before_lead_in = self.windows.first().is_some_and(|first| cause.start < first.start);
-        let is_scanned = !self.checkpoint.scanned.is_empty();
+        let newest = self.windows.last().map_or(cause.start, |last| last.start);
+        let is_scanned = self.checkpoint.scanned.contains_key(&newest);
         if changes.is_empty() && is_scanned && !is_before_lead_in {
             return Ok(Written::default());
         }
@@ -124,13 +135,14 @@ impl Update<'_> {
                 return Ok(Written::default());
             }
         }
-        let minutes: Vec<_> = self.windows.iter().map(|window| window.start).collect();
+        let minutes: Vec<_> =
+            self.windows.iter().filter(|one| one.bar_count > 0).map(|one| one.start).collect();
         let mut scan = Scan::new(self.dataset, self.session, &minutes, &mut state);
-        for batch in scan.plan(changes) {
+        for batch in scan.plan(changes, newest) {
             let mut closes = closes::read(tx, name, &batch.symbols, &batch.minutes).await?;
             let halted = scan.without_lead_in(&batch, &closes);
             for (symbol, last) in closes::last_before(tx, self.dataset, &halted, minutes[0]).await? {
-                closes.entry(symbol).or_default().insert(0, last);
+                closes.entry(symbol).or_default().splice(..0, last);
             }
             scan.feed(batch, &closes);
         }
@@ -148,7 +160,7 @@ impl Update<'_> {
 
     /// A checkpoint must not mix two generations of a window. Locking them all instead would hold up the collector.
     async fn ensure_unchanged(&self, tx: &mut PgConnection) -> Result<(), Failure> {
-        let current = session::windows(tx, self.dataset, self.session).await?;
+        let current = session::windows(tx, self.dataset, self.session, &self.lead_out).await?;
         if self.windows.iter().all(|window| current.binary_search(window).is_ok()) {
             return Ok(());
         }

@@ -24,7 +24,7 @@ use crate::config::Dataset;
 use crate::config::calendar::WINDOW;
 use crate::explain::closes;
 use crate::explain::market::{Moves, Sample};
-use crate::explain::relevance::CLOSED_MAX;
+use crate::explain::relevance::{CLOSED_MAX, previous_close};
 use crate::explain::trigger::{change, has_doubled};
 
 pub(super) struct Night<'d> {
@@ -50,9 +50,8 @@ impl<'d> Night<'d> {
     /// The night that holds the window at `start`, or whose regular closes that window may have.
     pub(super) fn affected_by(dataset: &'d Dataset, start: DateTime<Utc>) -> Option<Self> {
         let threshold = dataset.triggers.large_move.filter(|_| dataset.session.has_extended_hours())?;
-        let earlier = successors(Some(start), |at| Some(*at - WINDOW));
         let before =
-            earlier.take_while(|at| start - *at < CLOSED_MAX).find_map(|at| dataset.session_date(at))?;
+            dataset.session_date(start).or_else(|| dataset.session_date(previous_close(dataset, start)?))?;
         let close = dataset.session_windows(before).last()?;
         if close - start >= WINDOW * LEAD_IN.into() {
             return None;

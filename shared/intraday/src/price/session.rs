@@ -3,12 +3,15 @@
 //! A job locks every session it writes to before it reads a bar. So two jobs of one session run one after the
 //! other, and the later one sees every bar that the earlier one saw. The collector never takes these locks.
 
+use std::ops::Range;
+
 use chrono::{DateTime, NaiveDate, Utc};
 use sqlx::PgConnection;
 use tailcar::fault::FaultPoint;
 
-use super::triggers::scan::{LEAD_IN, lead_in_age};
+use super::triggers::scan::{LEAD_IN, lead_in_age, lead_out};
 use crate::config::Dataset;
+use crate::explain::relevance::previous_close;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Window {
@@ -18,12 +21,16 @@ pub(super) struct Window {
 }
 
 /// Locks the session of the window at `start`, and those that it leads in to, until the transaction ends. With a rule for the
-/// previous close that includes the next session, since any window may have the last close of a halted symbol.
+/// previous close that includes the next session, since any window may have the last close of a halted symbol. A window
+/// of a session's lead-out locks that session too.
 pub(super) async fn lock(
     tx: &mut PgConnection,
     dataset: &Dataset,
     start: DateTime<Utc>,
 ) -> Result<Vec<NaiveDate>, sqlx::Error> {
+    let before = previous_close(dataset, start).and_then(|close| dataset.session_date(close));
+    let before =
+        before.filter(|date| lead_out(dataset, *date).is_some_and(|minutes| minutes.contains(&start)));
     let close = dataset
         .triggers
         .previous_close
@@ -34,6 +41,8 @@ pub(super) async fn lock(
         insert into trading_session (dataset, session_date)
         select distinct dataset, session_date
           from (select dataset, session_date from tailcar_outbox.collection_window where dataset = $1 and window_start = $2
+                union all
+                select dataset, session_date from trading_session where dataset = $1 and session_date = $6
                 union all
                 (select dataset, session_date
                    from scanned_window
@@ -55,6 +64,7 @@ pub(super) async fn lock(
         start + lead_in_age(dataset),
         i64::from(LEAD_IN),
         close,
+        before,
     )
     .fetch_all(tx)
     .fault_point("price::session::lock")
@@ -83,11 +93,13 @@ pub(super) async fn lock_dates(
     Ok(())
 }
 
-/// The windows with bars of a session and of its lead-in, oldest first.
+/// The windows with bars of a session, its lead-in and its `lead_out`, oldest first. The session's later windows without
+/// bars are listed too, since they show that time has passed.
 pub(super) async fn windows(
     tx: &mut PgConnection,
     dataset: &Dataset,
     session: NaiveDate,
+    lead_out: &Range<DateTime<Utc>>,
 ) -> Result<Vec<Window>, sqlx::Error> {
     sqlx::query_as!(
         Window,
@@ -107,12 +119,23 @@ pub(super) async fn windows(
             and window_start >= (select min(window_start) - $3::interval from own)
           order by window_start desc
           limit $4)
+        union all
+        select window_start, generation, bar_count
+          from scanned_window
+         where dataset = $1 and window_start >= $5 and window_start < $6 and session_date > $2
+        union all
+        select window_start, generation, bar_count
+          from tailcar_outbox.collection_window
+         where dataset = $1 and session_date = $2 and bar_count = 0 and not backfilled
+           and window_start > (select min(window_start) from own)
         order by 1
         "#,
         dataset.name,
         session,
         lead_in_age(dataset) as _,
         i64::from(LEAD_IN),
+        lead_out.start,
+        lead_out.end,
     )
     .fetch_all(tx)
     .fault_point("price::session::windows")

@@ -8,6 +8,7 @@ mod choice;
 mod events;
 mod explain;
 mod extended;
+mod halts;
 mod layout;
 mod model;
 mod news;
@@ -20,6 +21,7 @@ mod removed_symbols;
 mod s3_source;
 mod samples;
 mod split;
+mod together;
 
 mod long {
     mod jobs_cost;

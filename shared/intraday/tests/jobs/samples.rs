@@ -195,7 +195,11 @@ const NEWS: &[(&str, &str, &str)] = &[
     ),
     ("fp_utf-8-bom.xml", "", "0; s/fp_utf-8-bom.xml: the feed has no items"),
     ("golem_iso8859-1.rss.xml", "", "40"),
-    ("google_news_reuters_markets.rss.xml", "", "100"),
+    (
+        "google_news_reuters_markets.rss.xml",
+        "",
+        "100; s/google_news_reuters_markets.rss.xml, date: 15 item(s) have no time of day, so they are never causes",
+    ),
     ("guardian_rss2.0.rss.xml", "", "55"),
     ("heise.atom.xml", "", "15"),
     (
@@ -211,7 +215,11 @@ const NEWS: &[(&str, &str, &str)] = &[
     ("nyt_business_2026-03.rss.xml", "", "50"),
     ("orf_at_rss1.0_bom.rdf.xml", "", "50"),
     ("polygon_news_NFLX.json", "preset = 'polygon'", "1"),
-    ("relurl_1.rss.xml", "", "2"),
+    (
+        "relurl_1.rss.xml",
+        "",
+        "2; s/relurl_1.rss.xml, date: 1 item(s) have no time of day, so they are never causes",
+    ),
     ("reuters_world.rss.xml", "", "10"),
     ("seekingalpha_AAPL_2026-03.rss.xml", "", "20"),
     ("theverge.atom.xml", "", "10"),
@@ -277,7 +285,7 @@ fn news_of_real_publishers_are_read_completely_or_refused_with_a_reason() {
     let read = |(file, declaration, expected): &(&'static str, &str, &'static str)| {
         let dataset = dataset("UTC", "news", declaration);
         let bytes = std::fs::read(folder.join(file)).unwrap();
-        let feed = feeds::read(&bytes, &Origin::new("s", file), &dataset.news[0], dataset.zone);
+        let feed = feeds::read(&bytes, &Origin::new("s", file), &dataset.news[0], &dataset);
         (*file, format!("{}{}", feed.items.len(), shown(&feed.errors)), *expected)
     };
     compare(&folder, &NEWS.iter().map(read).collect::<Vec<_>>());

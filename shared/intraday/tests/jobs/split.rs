@@ -1,4 +1,4 @@
-//! A move with the size of a split is always called one.
+//! A gap with the size of a split is called a possible one, unless a headline reports the move.
 
 use sqlx::PgPool;
 
@@ -25,14 +25,14 @@ async fn explanation(pipeline: &Pipeline) -> String {
 }
 
 #[testkit::test(Market, medium)]
-async fn likely_split_is_always_named_and_only_a_report_of_the_move_is_its_cause(db: PgPool) {
+async fn possible_split_is_named_unless_a_report_of_the_move_explains_it(db: PgPool) {
     for (price, headline, ratio, is_named, verdict) in [
         ("148", "Apple Soars After It Agrees to Be Acquired", "2:3", false, "NEWS"),
-        ("50", "Apple Plunges After It Cuts Its Guidance", "2:1", true, "NEWS"),
+        ("50", "Apple Plunges After It Cuts Its Guidance", "2:1", false, "NEWS"),
         ("25", "Apple downgraded to hold", "4:1", true, "NO_CAUSE_FOUND"),
-        ("67", "A visit to Apple", "3:2", false, "NO_CAUSE_FOUND"),
-        ("50", "A visit to Apple", "2:1", true, "NO_CAUSE_FOUND"),
-        ("67", "Apple Falls After Its 3-for-2 Stock Split", "3:2", true, "NEWS"),
+        ("66.7", "Apple downgraded to hold", "3:2", true, "NO_CAUSE_FOUND"),
+        ("950", "Apple wins an award, raises its outlook", "1:10", true, "NO_CAUSE_FOUND"),
+        ("50", "Apple slips 1% on a downgrade", "2:1", true, "NO_CAUSE_FOUND"),
     ] {
         let pipeline = open_at(&db, price, headline).await;
         pipeline.deliver_all("news").await;
@@ -54,4 +54,17 @@ async fn split_is_named_in_the_first_notice_before_the_news_are_read(db: PgPool)
         pipeline.deliver_all("explain").await;
     }
     assert!(sent(&pipeline).await[0].to_string().contains("4:1 split"));
+}
+
+#[testkit::test(Market)]
+async fn fall_that_doubles_during_the_session_is_no_split(db: PgPool) {
+    let mut pipeline = open_at(&db, "80", "A headline about nobody").await;
+    // Leaves the fall to the rule of the previous close.
+    pipeline.config.datasets[0].thresholds.session_open = rust_decimal::Decimal::ONE;
+    for (minute, close) in [(299, "78"), (300, "59"), (301, "59")] {
+        pipeline.collect(minute, &[("AAPL", close)]).await;
+    }
+    pipeline.settle().await;
+    let splits = "select evidence -> 0 -> 'likely_split' from explanation where rule = 'PREVIOUS_CLOSE'";
+    assert_eq!(pipeline.rows(splits).await, [serde_json::Value::Null, serde_json::Value::Null]);
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use chrono::{DateTime, Datelike, NaiveTime, Utc};
+use intraday::config::{Config, Session};
 use tailcar::zone::Zone;
 use toml::Value;
 
@@ -67,6 +68,12 @@ pub fn render(
     toml + SLOW_AND_UNRELIABLE
 }
 
+/// The session that [`render`] gives a dataset with these `windows`.
+pub fn session(zone: Zone, windows: &[DateTime<Utc>]) -> Session {
+    let text = render("any", zone, windows, &Source::plain("any".as_ref()), &[("A".to_owned(), Vec::new())]);
+    Config::load(&text).map_or_else(|_| Session::always(), |mut config| config.datasets.remove(0).session)
+}
+
 pub fn model(id: &str) -> String {
     format!("\n[model]\nid = {}\n", quoted(id))
 }
@@ -86,7 +93,7 @@ fn quoted(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use intraday::config::{Config, location::BUNDLED};
+    use intraday::config::location::BUNDLED;
 
     use super::*;
 

@@ -13,6 +13,7 @@ use intraday::input::records::Shape;
 use intraday::price::triggers::{Close, Closes, TriggerKey, scan};
 use tailcar::zone::Zone;
 
+use super::configuration;
 use crate::generate::{Scenario, new_york};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub struct Expected {
 impl Expected {
     /// The bars in `windows`, and the triggers that follow from them with the shipped rules.
     pub fn of(bars: &Bars, windows: &[DateTime<Utc>], zone: Zone) -> Self {
+        // A jump at the end of a session counts at once, so the session must be the rehearsal's.
+        let dataset = Dataset { session: configuration::session(zone, windows), ..any_dataset(zone) };
         let windows: BTreeSet<&DateTime<Utc>> = windows.iter().collect();
         let mut expected = Self::default();
         let mut closes = Closes::new();
@@ -35,7 +38,7 @@ impl Expected {
                 closes.entry(bar.symbol.clone()).or_default().push(close);
             }
         }
-        expected.triggers = scan::triggers(&closes, &any_dataset(zone)).into_keys().collect();
+        expected.triggers = scan::triggers(&closes, &dataset).into_keys().collect();
         expected
     }
 }

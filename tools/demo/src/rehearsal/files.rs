@@ -33,8 +33,8 @@ pub enum Error {
     NoBars(PathBuf, Vec<String>),
     #[error("{} cannot be used: {}", .0.display(), .1)]
     Settings(PathBuf, String),
-    #[error("some headlines in {} were refused, so the causes would be incomplete\n{}", .0.display(), .1.join("\n"))]
-    RefusedNews(PathBuf, Vec<String>),
+    #[error("some headlines or most bars of a file in {} were refused, so the results would be incomplete\n{}", .0.display(), .1.join("\n"))]
+    Refused(PathBuf, Vec<String>),
     /// The text is the command without its zone.
     #[error(
         "the bars have neither New York's offset nor its exact hours, so their time zone is unknown. Repeat the command with the \
@@ -70,8 +70,8 @@ pub fn rehearsal(data: &Path, copies: &Path, arguments: &Arguments) -> Result<Re
             config.collect::<String>()
         )));
     }
-    if inventory.has_refused_news() {
-        return Err(Error::RefusedNews(data, inventory.lines()));
+    if inventory.has_refused() {
+        return Err(Error::Refused(data, inventory.lines()));
     }
 
     let regular = hours::regular_session(&bars, zone);

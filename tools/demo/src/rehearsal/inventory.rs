@@ -45,7 +45,7 @@ struct Content {
     items: Vec<FeedItem>,
     problems: Vec<String>,
     states_zone: bool,
-    /// It has headlines that were refused.
+    /// It has headlines that were refused, or most of its bars were.
     is_refused: bool,
 }
 
@@ -113,7 +113,7 @@ impl<'s> Inventory<'s> {
         self.files.iter().all(|file| file.content.bars.is_empty() || file.content.states_zone)
     }
 
-    pub fn has_refused_news(&self) -> bool {
+    pub fn has_refused(&self) -> bool {
         self.files.iter().any(|file| file.content.is_refused)
     }
 
@@ -226,7 +226,7 @@ impl Content {
     fn read(kind: FileKind, name: &str, bytes: &[u8], source: &InputSource, dataset: &Dataset) -> Self {
         let origin = Origin::new(&source.name, name);
         if kind == FileKind::News {
-            let feed = feeds::read(bytes, &origin, source, dataset.zone);
+            let feed = feeds::read(bytes, &origin, source, dataset);
             return Self {
                 items: feed.items,
                 is_refused: feed.is_refused,
@@ -236,13 +236,14 @@ impl Content {
         }
         // The collector closes no window before it has ended.
         let newest = Utc::now() - TimeDelta::minutes(1);
-        let FoundBars { bars, mut errors, states_zone, .. } =
+        let FoundBars { bars, mut errors, states_zone, rejected, .. } =
             bars::parse(bytes, &origin, dataset, &source.shape, |start| start < newest);
         // A symbol that nobody has listed is no problem here, since the instruments are derived from the bars.
         errors.kept.retain(|error| {
             error.severity != Severity::Noted || !error.field.iter().any(|field| field.ends_with("symbol"))
         });
         Self {
+            is_refused: rejected.iter().flatten().filter(|at| !bars.contains_key(at)).count() > bars.len(),
             bars,
             states_zone,
             problems: errors.kept.into_iter().map(problem).collect(),

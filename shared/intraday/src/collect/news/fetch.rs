@@ -54,7 +54,7 @@ impl<A: ObjectWriter> Run<'_, A> {
         let unread_pages = unread_pages(source, &fetched);
         let is_read =
             read_each(std::slice::from_ref(source), vec![fetched], &mut errors, |_, document, origin| {
-                let feed = feeds::read(&document.bytes, origin, source, dataset.zone);
+                let feed = feeds::read(&document.bytes, origin, source, dataset);
                 is_unreadable |= feed.unreadable;
                 if feed.is_refused && refusal.is_none() {
                     refusal =

@@ -43,7 +43,7 @@ impl<A: ObjectWriter> Run<'_, A> {
     /// Stores the new texts of `document`, a feed that somebody sent.
     pub(super) async fn receive_news(&mut self, document: &[u8]) -> Result<(), CollectError> {
         let origin = Origin::new(INBOX.0, INBOX.1);
-        let feed = feeds::parse(document, &origin, self.dataset.zone);
+        let feed = feeds::parse(document, &origin, self.dataset);
         self.report.errors.append(feed.errors);
         let found = |mut item: FeedItem| {
             // Its sender's clock may be ahead, and no later run will see it.

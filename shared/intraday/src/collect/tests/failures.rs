@@ -61,7 +61,7 @@ async fn window_closed_without_a_source_is_completed_when_the_source_works_again
     assert_eq!(report.windows.corrected, [CorrectedWindow { start: instant("13:30:00"), generation: 2 }]);
     assert!(!report.bars_incomplete);
     let before = bench.counts().await;
-    assert_eq!((before.bars, before.price_jobs), (2, 2));
+    assert_eq!((before.bars, before.price_jobs), (2, 3));
     bench.at("13:32:10").await;
     assert_eq!(bench.counts().await, before, "the same content again is no correction");
 }

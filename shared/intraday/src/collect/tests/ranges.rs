@@ -115,7 +115,9 @@ async fn replay_leaves_a_window_alone_if_one_of_its_rows_was_rejected(db: PgPool
 
 #[testkit::test(Market)]
 async fn backfill_fills_windows_without_making_or_ending_a_job_and_a_replay_adopts_its_bars(db: PgPool) {
-    let bench = CollectorBench::new(&db);
+    let mut bench = CollectorBench::new(&db);
+    // So that the minute without bars has no job.
+    bench.collector.config.datasets[0].triggers.confirm_jumps = false;
     let ignored = async || -> i64 {
         let count =
             "select count(*) from price_bar join backfilled_window using (window_start) where from_backfill";

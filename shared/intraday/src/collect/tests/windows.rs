@@ -93,6 +93,17 @@ async fn minute_without_data_is_a_window_without_artifact_and_job(db: PgPool) {
 }
 
 #[testkit::test(Market)]
+async fn first_three_minutes_without_a_bar_have_jobs_so_that_a_jump_before_them_is_reported(db: PgPool) {
+    let bench = CollectorBench::new(&db);
+    bench.bars.write("a.csv", &csv(&["AAPL"], &["13:30"], "10"));
+
+    for (time, jobs) in [("13:31:00", 1), ("13:34:00", 4), ("13:36:00", 4)] {
+        bench.at(time).await;
+        assert_eq!(bench.counts().await.price_jobs, jobs, "{time}");
+    }
+}
+
+#[testkit::test(Market)]
 async fn bars_that_come_late_correct_the_empty_window(db: PgPool) {
     let bench = CollectorBench::new(&db);
     bench.at("13:31:00").await;

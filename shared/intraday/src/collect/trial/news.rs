@@ -20,7 +20,7 @@ pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>, now: DateTime<Ut
         fetched,
         &mut trial.errors,
         |source, document, origin| {
-            let feed = feeds::read(&document.bytes, origin, source, trial.dataset.zone);
+            let feed = feeds::read(&document.bytes, origin, source, trial.dataset);
             items.extend(feed.items.into_iter().map(|item| FoundItem {
                 origin: origin.clone(),
                 item,

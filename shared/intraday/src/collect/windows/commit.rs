@@ -18,6 +18,7 @@ use crate::collect::run::{CollectError, Run, TRIES_MAX};
 use crate::input::bars::{self, Bar, Minute};
 use crate::instant;
 use crate::job_types::{PRICE, price_identity};
+use crate::price::triggers::scan::PATIENCE;
 
 /// The version of the artifact's format.
 const VERSION: u32 = 1;
@@ -34,6 +35,8 @@ struct WindowContent<'c> {
     /// All its bars.
     minute: Minute,
     digest: String,
+    /// It has bars, or shows that those of the minutes before it were the last for now, which ends the wait of a jump.
+    bears_on_triggers: bool,
 }
 
 #[derive(Serialize)]
@@ -59,8 +62,16 @@ impl<A: ObjectWriter> Run<'_, A> {
             Some(_) => price_bar::read(&self.collector.db, &self.dataset.name, start).await?,
             None => Minute::new(),
         });
-        let content =
-            &WindowContent { start, session_date, seen, changes, digest: bars::digest(&minute), minute };
+        let bears_on_triggers = !minute.is_empty() || self.follows_bars(start).await?;
+        let content = &WindowContent {
+            start,
+            session_date,
+            seen,
+            changes,
+            digest: bars::digest(&minute),
+            minute,
+            bears_on_triggers,
+        };
         for _ in 0..TRIES_MAX {
             let artifact_key = self.write_bars(content).await?;
             match self.commit(content, artifact_key.as_deref()).await {
@@ -69,6 +80,15 @@ impl<A: ObjectWriter> Run<'_, A> {
             }
         }
         Err(CollectError::Database(tailcar::Error::ArtifactReclaimed))
+    }
+
+    async fn follows_bars(&self, start: DateTime<Utc>) -> Result<bool, CollectError> {
+        if !self.dataset.triggers.confirm_jumps || self.dataset.is_extended() {
+            return Ok(false);
+        }
+        let before: Vec<_> = self.dataset.windows_between(start - PATIENCE, start).collect();
+        let stored = window::read_many(&self.collector.db, &self.dataset.name, &before).await?;
+        Ok(stored.values().any(|window| window.content_digest != bars::digest(&Minute::new())))
     }
 
     async fn write_bars(&self, content: &WindowContent<'_>) -> Result<Option<String>, CollectError> {
@@ -166,12 +186,11 @@ impl<A: ObjectWriter> Run<'_, A> {
         NewJob { window: Some(window), trace_header: self.trace.map(str::to_owned), ..job }
     }
 
-    /// The generation that gets a job. A minute without bars gets none, unless it had some: their triggers
-    /// must be withdrawn.
+    /// The generation that gets a job. A minute that has lost its bars gets one too: their triggers must be withdrawn.
     fn generation_with_job(&self, content: &WindowContent<'_>, outcome: WindowOutcome) -> Option<i32> {
         match outcome {
             _ if self.plan.purpose == Purpose::Backfill => None,
-            WindowOutcome::Opened if !content.minute.is_empty() => Some(1),
+            WindowOutcome::Opened if content.bears_on_triggers => Some(1),
             WindowOutcome::Corrected { generation } => Some(generation),
             _ => None,
         }

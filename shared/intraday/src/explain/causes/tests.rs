@@ -1,10 +1,12 @@
 //! Which made-up headlines explain a move of Intel or of the market.
 
-use chrono::TimeDelta;
+mod days;
 
 use super::*;
 use crate::config::Config;
 use crate::config::location::BUNDLED;
+use crate::explain::evidence::OtherMove;
+use crate::explain::gather::news_symbols;
 use crate::explain::trigger::Direction::{self, Down, Up};
 use crate::explain::trigger::fixture::at;
 use crate::explain::trigger::{MARKET, Rule};
@@ -13,66 +15,114 @@ use crate::news::extraction::rules::RulesExtractor;
 /// An hour after the previous close.
 const EVE: i64 = -990;
 
-/// The causes of a move from the previous close until 10:30, each with the index of its headline. A second line is its
-/// text, and " #INTC" at the end a provider's ticker.
-fn causes(symbol: &str, direction: Direction, headlines: &[(i64, &str)]) -> Vec<(usize, Basis)> {
-    causes_on(Day::Usual, symbol, direction, headlines)
+/// What the rules find in an item, as an explain job reads it.
+fn findings(
+    rules: &RulesExtractor,
+    id: &str,
+    published_at: DateTime<Utc>,
+    segments: &[String],
+    tags: &[String],
+) -> Vec<Found> {
+    let found = rules.findings(segments, tags).into_iter().map(|one| Found {
+        symbol: one.symbol,
+        tags: tags.to_vec(),
+        news: News {
+            item_id: id.to_owned(),
+            revision: String::new(),
+            feed: String::new(),
+            title: segments[0].clone(),
+            link: None,
+            published_at,
+            time_unknown: false,
+            event_kind: one.kind.as_str().to_owned(),
+            confidence: one.confidence,
+            matched: one.matched,
+            tone: Tone::Unclear,
+            weight: Decimal::ZERO,
+            role: Role::Mention,
+            basis: None,
+        },
+        passage: segments[one.segment].clone(),
+        is_foreground: one.segment == 0,
+    });
+    found.collect()
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Day {
-    Usual,
-    Monday,
-    OfTheMarket,
+/// The causes of a move among the findings that an explain job reads for it.
+fn causes_among(of: &Move<'_>, all: &[Found]) -> Vec<News> {
+    let symbols = news_symbols(of.key, of.values.r#move(), of.market);
+    let is_read = |one: &&Found| {
+        symbols.contains(&one.symbol.as_str()) && of.period.published.contains(&one.news.published_at)
+    };
+    let found: Vec<_> = all.iter().filter(is_read).cloned().collect();
+    most_telling(of, &found).into_iter().filter(|news| news.role == Role::Cause).collect()
+}
+
+/// A move of five per cent. By default it lasts from the previous close until 10:30, and no other symbol moves.
+#[derive(Clone, Copy)]
+struct Day {
+    /// From the fixture's Wednesday.
+    days_later: i64,
+    minute: i64,
+    rule: Rule,
+    /// The others that move as far.
+    peers: &'static [&'static str],
+    /// The market's part, in per cent.
+    market: i64,
+}
+
+const USUAL: Day = Day { days_later: 0, minute: 60, rule: Rule::PreviousClose, peers: &[], market: 0 };
+const GAP: Day = Day { minute: 0, ..USUAL };
+const AFTERNOON: Day = Day { minute: 300, rule: Rule::ThirtyMinutes, ..USUAL };
+
+/// The causes, each with the index of its headline. A second line is its text, and " #INTC" at the end a provider's ticker.
+fn causes(symbol: &str, direction: Direction, headlines: &[(i64, &str)]) -> Vec<(usize, Basis)> {
+    causes_on(USUAL, symbol, direction, headlines)
 }
 
 fn causes_on(day: Day, symbol: &str, direction: Direction, headlines: &[(i64, &str)]) -> Vec<(usize, Basis)> {
-    // The fixture's day is a Wednesday.
-    let at = |minute| at(minute) + TimeDelta::days(if day == Day::Monday { 5 } else { 0 });
+    let at = |minute| at(minute) + TimeDelta::days(day.days_later);
     let config = Config::load(BUNDLED).unwrap();
-    let rules = RulesExtractor::new(&config);
-    let key = TriggerKey { symbol: symbol.to_owned(), rule: Rule::PreviousClose, direction, at: at(60) };
-    let period = Period::around(&config.datasets[0], key.at);
-    let moving = period.published.start..key.at + TimeDelta::minutes(1);
-    let of = Move {
-        key: &key,
-        names: &["Intel".to_owned()],
-        period,
-        moving,
-        follows_market: day == Day::OfTheMarket,
+    let (rules, dataset) = (RulesExtractor::new(&config), &config.datasets[0]);
+    let key = TriggerKey { symbol: symbol.to_owned(), rule: day.rule, direction, at: at(day.minute) };
+    let (period, share) =
+        (Period::around(dataset, key.at), |percent| direction.along(Decimal::new(percent, 2)));
+    let values = Values {
+        session: key.at.date_naive(),
+        extended_hours: None,
+        reference_at: if day.rule == Rule::PreviousClose {
+            period.published.start
+        } else {
+            at(day.minute - 30)
+        },
+        reference_close: Decimal::ONE,
+        close: Decimal::ONE + share(5),
     };
+    let market = Market {
+        threshold: Decimal::new(2, 2),
+        observed: 7,
+        sampled: false,
+        median: Some(share(day.market)),
+        moved: day.peers.len(),
+        moving: day
+            .peers
+            .iter()
+            .map(|peer| OtherMove { symbol: (*peer).to_owned(), change: share(5) })
+            .collect(),
+        benchmark: None,
+    };
+    let (names, threshold) = (&["Intel".to_owned()], Decimal::new(2, 2));
+    let of = Move { dataset, key: &key, values: &values, threshold, market: &market, names, period };
     let mut found = Vec::new();
     for (index, &(minute, text)) in headlines.iter().enumerate() {
         let parts: Vec<_> = text.split(" #").map(str::to_owned).collect();
         let segments: Vec<_> = parts[0].lines().map(str::to_owned).collect();
-        let findings = rules.findings(&segments, &parts[1..]).into_iter();
-        found.extend(findings.filter(|one| one.symbol == symbol).map(|one| Found {
-            tags: Vec::new(),
-            news: News {
-                item_id: index.to_string(),
-                revision: String::new(),
-                feed: String::new(),
-                title: segments[0].clone(),
-                link: None,
-                published_at: at(minute),
-                time_unknown: false,
-                event_kind: one.kind.as_str().to_owned(),
-                confidence: one.confidence,
-                matched: one.matched,
-                tone: Tone::Unclear,
-                weight: Decimal::ZERO,
-                role: Role::Mention,
-                basis: None,
-            },
-            passage: segments[one.segment].clone(),
-            is_foreground: one.segment == 0,
-        }));
+        found.extend(findings(&rules, &index.to_string(), at(minute), &segments, &parts[1..]));
     }
-    let news = most_telling(&of, found.clone());
+    let causes = causes_among(&of, &found);
     found.sort_by_key(|one| Reverse(one.news.item_id.clone()));
-    assert_eq!(news, most_telling(&of, found), "the order of the items matters");
-    let causes = news.into_iter().filter(|one| one.role == Role::Cause);
-    causes.map(|one| (one.item_id.parse().unwrap(), one.basis.unwrap())).collect()
+    assert_eq!(causes, causes_among(&of, &found), "the order of the items matters");
+    causes.into_iter().map(|one| (one.item_id.parse().unwrap(), one.basis.unwrap())).collect()
 }
 
 const HARBOUR: [(i64, &str); 3] = [
@@ -82,21 +132,40 @@ const HARBOUR: [(i64, &str); 3] = [
 ];
 
 #[test]
-fn report_outranks_several_headlines_which_outrank_one_event() {
-    let event = (50, "Intel is upgraded to buy");
-    let report = (380, "Intel climbs as cranes go digital");
-    let found = causes("INTC", Up, &[&[event, report][..], &HARBOUR].concat());
-    assert_eq!([found[0], found[4]], [(1, Basis::Report), (0, Basis::Event)]);
-    assert!(found[1..4].iter().all(|(_, basis)| *basis == Basis::Coverage), "{found:?}");
+fn report_outranks_an_event_and_a_subject_of_several_headlines_is_no_cause() {
+    let own = [(50, "Intel is upgraded to buy"), (380, "Intel climbs as cranes go digital")];
+    assert_eq!(causes("INTC", Up, &[&own[..], &HARBOUR].concat()), [(1, Basis::Report), (0, Basis::Event)]);
 }
 
 #[test]
-fn copies_two_headlines_and_a_few_among_many_are_no_coverage() {
-    let others: Vec<String> = ('a'..='j').map(|letter| format!("Intel visits town{letter}")).collect();
-    let others: Vec<_> = others.iter().map(|title| (30, title.as_str())).collect();
-    for headlines in [vec![HARBOUR[1]; 3], HARBOUR[..2].to_vec(), [&HARBOUR[..], &others].concat()] {
-        assert!(causes("INTC", Up, &headlines).iter().all(|(_, basis)| *basis != Basis::Coverage));
+fn event_explains_only_a_move_that_begins_within_half_an_hour() {
+    let is_cause =
+        |minute| !causes_on(AFTERNOON, "INTC", Down, &[(minute, "Intel recalls a processor")]).is_empty();
+    assert_eq!([EVE, 239, 240, 311, 312].map(is_cause), [false, false, true, true, false]);
+}
+
+#[test]
+fn of_the_nights_events_only_its_own_results_guidance_or_merger_explain_the_open() {
+    for (title, direction, is_cause) in [
+        ("Intel cuts its guidance", Down, true),
+        ("UPDATE 1-Intel misses profit estimates", Down, true),
+        ("Lorne agrees to buy Intel at a premium", Up, true),
+        ("Lorne Capital cuts its Intel forecast", Down, false),
+        ("Intel grows its revenue from cranes", Up, false),
+        ("Intel is downgraded to sell", Down, false),
+        ("How to claim your share of the Intel class action", Down, false),
+    ] {
+        for minute in [EVE, -10, 5] {
+            let count = |day| causes_on(day, "INTC", direction, &[(minute, title)]).len();
+            assert_eq!([GAP, AFTERNOON].map(count), [usize::from(is_cause), 0], "{title} at {minute}");
+        }
     }
+}
+
+#[test]
+fn report_of_a_much_smaller_move_is_no_cause() {
+    let count = |title| causes("INTC", Down, &[(50, title)]).len();
+    assert_eq!(["Intel falls 1% on tariffs", "Intel falls 2.5% on tariffs"].map(count), [0, 1]);
 }
 
 #[test]
@@ -131,11 +200,10 @@ fn preview_opinion_question_unclear_tone_and_bystander_are_no_cause() {
 }
 
 #[test]
-fn routine_news_explains_only_a_move_right_beside_it() {
+fn routine_news_is_no_cause_even_beside_the_move() {
     for title in ["Intel unveils a processor", "Lorne raises its Intel price target"] {
-        assert_eq!([55, EVE].map(|minute| causes("INTC", Up, &[(minute, title)]).len()), [1, 0], "{title}");
+        assert_eq!(causes("INTC", Up, &[(55, title)]), [], "{title}");
     }
-    assert_eq!(causes("INTC", Up, &[(EVE, "Intel raises its guidance")]), [(0, Basis::Event)]);
 }
 
 #[test]
@@ -161,9 +229,12 @@ fn move_that_is_reported_on_a_weekend_is_fridays() {
     let headlines = [
         (friday, "Intel falls after it misses estimates"),
         (sunday, "Intel sinks 9% as its revenue falls"),
-        (sunday, "Intel recalls a processor"),
+        (sunday, "Intel cuts its guidance"),
     ];
-    assert_eq!(causes_on(Day::Monday, "INTC", Down, &headlines), [(0, Basis::Report), (2, Basis::Event)]);
+    assert_eq!(
+        causes_on(Day { days_later: 5, ..USUAL }, "INTC", Down, &headlines),
+        [(0, Basis::Report), (2, Basis::Event)]
+    );
 }
 
 #[test]
@@ -175,27 +246,34 @@ fn event_yields_to_a_report_of_the_opposite_move_of_the_same_day() {
 }
 
 #[test]
-fn headline_about_a_sector_counts_for_the_companies_that_it_names() {
+fn share_that_moves_alone_gets_a_sectors_report_only_if_the_headline_names_it() {
     let headlines = [
         (90, "Chip stocks slide on new tariffs. What it means for Intel"),
-        (90, "Chip stocks slide on new tariffs"),
-    ];
-    assert_eq!(causes("INTC", Down, &headlines), [(0, Basis::Report)]);
-}
-
-#[test]
-fn sector_comes_after_a_companys_own_news_if_only_its_text_names_the_company() {
-    let headlines = [
-        (60, "Bank stocks slide on rate fears\nIntel is also in the index."),
+        (90, "Chip stocks slide on a port strike #INTC"),
         (50, "Intel is downgraded to sell"),
     ];
-    assert_eq!(causes("INTC", Down, &headlines), [(1, Basis::Event), (0, Basis::Report)]);
+    assert_eq!(causes("INTC", Down, &headlines), [(2, Basis::Event), (0, Basis::Sector)]);
 }
 
 #[test]
-fn sector_comes_before_a_companys_routine_news() {
-    let headlines = [(60, "Intel unveils a processor"), (60, "Chip stocks jump on a truce #INTC")];
-    assert_eq!(causes("INTC", Up, &headlines), [(1, Basis::Report), (0, Basis::Event)]);
+fn shares_that_move_together_get_a_sectors_report_that_the_headlines_tie_to_them() {
+    let (pair, three) = (Day { peers: &["AMD"], ..GAP }, Day { peers: &["AMD", "NVDA"], ..GAP });
+    let chips = ["Intel shows a chip", "AMD hires chip designers"];
+    for (day, report, others, is_cause) in [
+        (pair, "Chip stocks slide on tariffs #INTC", &[][..], true),
+        (pair, "Chip stocks slide on tariffs #AMD", &[], false),
+        (three, "Chip stocks slide on tariffs #AMD", &[], false),
+        (three, "Chip stocks slide on tariffs #AMD #NVDA", &[], true),
+        (pair, "Chipmakers slide on tariffs", &chips, true),
+        (pair, "Chip stocks slide on tariffs", &chips[..1], false),
+        (GAP, "Chip stocks slide on tariffs", &chips, false),
+        (three, "Chip stocks jump on a truce", &chips, false),
+        (three, "Bank stocks slide on rate fears", &chips, false),
+    ] {
+        let headlines: Vec<_> = [&[report], others].concat().into_iter().map(|title| (30, title)).collect();
+        let expected = Vec::from_iter(is_cause.then_some((0, Basis::Sector)));
+        assert_eq!(causes_on(day, "INTC", Down, &headlines), expected, "{report} {others:?}");
+    }
 }
 
 #[test]
@@ -224,17 +302,27 @@ fn event_with_only_a_ticker_counts_unless_other_items_name_the_company() {
 }
 
 #[test]
-fn move_with_the_market_takes_no_cause_from_a_later_event() {
+fn move_that_the_market_made_gets_the_markets_cause_and_none_of_its_own() {
     let headlines = [
         (50, "Intel is sued over a patent"),
-        (70, "Intel recalls a processor"),
-        (90, "Intel falls on tariffs"),
+        (90, "Intel falls on its logo"),
+        (70, "Stocks fall as oil climbs"),
     ];
-    assert_eq!(causes("INTC", Down, &headlines).len(), 3);
-    assert_eq!(
-        causes_on(Day::OfTheMarket, "INTC", Down, &headlines),
-        [(2, Basis::Report), (0, Basis::Event)]
-    );
+    let bases = |market| {
+        causes_on(Day { market, ..USUAL }, "INTC", Down, &headlines)
+            .into_iter()
+            .map(|(_, basis)| basis)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(bases(2), [Basis::Report, Basis::Event]);
+    assert_eq!(bases(3), [Basis::Report, Basis::Event, Basis::Market]);
+    assert_eq!(bases(4), [Basis::Market]);
+}
+
+#[test]
+fn report_from_before_the_open_explains_no_later_move_of_the_market() {
+    let count = |day| causes_on(day, MARKET, Up, &[(-10, "Futures rise as traders await data")]).len();
+    assert_eq!([GAP, Day { minute: 70, ..AFTERNOON }].map(count), [1, 0]);
 }
 
 #[test]

@@ -4,8 +4,7 @@ use tailcar::zone::Zone;
 
 use super::*;
 use crate::explain::Subject;
-use crate::explain::evidence::{Market, OtherMove, Price, Prices};
-use crate::explain::relevance::Basis;
+use crate::explain::evidence::{Market, Price, Prices};
 use crate::explain::tone::Tone;
 use crate::explain::trigger::{MARKET, TriggerKey, fixture::at};
 
@@ -36,6 +35,7 @@ fn evidence(median: &str, news: Vec<News>) -> TriggerEvidence {
             own_move: Some(decimal("-0.04") - decimal(median)),
             split_adjusted: false,
             likely_split: None,
+            peers: Vec::new(),
             misses_close: false,
             before: vec![price(34, "199.6")],
             after: vec![price(36, "191.8")],
@@ -92,17 +92,12 @@ fn judgement_weighs_the_markets_part_against_the_news() {
         (
             "-0.0199",
             None,
-            "No cause was found: no news about AAPL was found for this session or the night before.",
+            "No cause was found: nothing about AAPL has been collected since the previous close.",
         ),
-        (
-            "-0.02",
-            None,
-            "It moved with the market; no news about AAPL was found for this session or the night before.",
-        ),
-        ("0.04", Some(Role::Mention), "No cause was found: no reason was recognised in the news about AAPL."),
+        ("-0.02", None, "It moved with the market. No headline gives a reason for it."),
+        ("0.04", Some(Role::Mention), "No cause was found: nothing ties the news about AAPL to this move."),
         ("0", Some(Role::Contrary), "No cause was found: the move runs against the news about AAPL."),
         ("-0.03", Some(Role::Cause), "News about AAPL may explain it:"),
-        ("-0.035", Some(Role::Cause), "It moved with the market; news about AAPL may have added to it."),
     ] {
         assert_eq!(judgement(&evidence(median, role.map(item).into_iter().collect())), expected);
     }

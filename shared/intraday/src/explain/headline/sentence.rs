@@ -77,23 +77,28 @@ impl Sentence {
         if !self.tells_of_today(&words) {
             return Vec::new();
         }
-        let market = || {
-            let first = WORDS.market_first.start(&words).map(|length| 0..length);
-            WORDS.market.places(&words).into_iter().chain(first).collect::<Vec<_>>()
-        };
-        let subjects = match mover {
+        let subjects = self.subjects(mover);
+        let stated = subjects.iter().filter(|subject| !WORDS.conditions.occur_in(&words[..subject.start]));
+        stated.filter_map(|subject| self.report(&words, subject, mover)).collect()
+    }
+
+    /// Where it names `mover`.
+    pub fn subjects(&self, mover: Mover) -> Vec<Range<usize>> {
+        let words = borrowed(&self.words);
+        match mover {
             Mover::Company => self.names.clone(),
-            Mover::Market => market(),
+            Mover::Market => {
+                let first = WORDS.market_first.start(&words).map(|length| 0..length);
+                WORDS.market.places(&words).into_iter().chain(first).collect()
+            }
             Mover::Sector => {
                 let nouns =
                     WORDS.sector_nouns.places(&words).into_iter().map(|place| place.start..place.start + 1);
-                let market = market();
+                let market = self.subjects(Mover::Market);
                 let sectors = WORDS.sector.places(&words).into_iter().chain(nouns);
                 sectors.filter(|sector| !market.iter().any(|place| place.contains(&sector.start))).collect()
             }
-        };
-        let stated = subjects.iter().filter(|subject| !WORDS.conditions.occur_in(&words[..subject.start]));
-        stated.filter_map(|subject| self.report(&words, subject, mover)).collect()
+        }
     }
 
     /// The move of shares that begin a clause without a name, as in "…, shares jump", and where that clause begins.
@@ -108,7 +113,7 @@ impl Sentence {
             let (direction, end) = self.move_at(&words, shares.end, true)?;
             let is_clause = before.is_none_or(|at| words[at] == "," || words[at + 1] == "but");
             (is_clause && self.tells_of_today(&words[start..]))
-                .then(|| (Report { direction, has_reason: gives_reason(&words[end..]) }, start))
+                .then(|| (Report::before(direction, &words[end..]), start))
         })
     }
 
@@ -139,19 +144,19 @@ impl Sentence {
                 && follows(verbs)
                 && self.move_at(words, subject.end, true).is_none_or(|found| found.0 == direction)
             {
-                return Some(Report { direction, has_reason: true });
+                return Some(Report { direction, has_reason: true, size: None });
             }
         }
         let reasons_before = WORDS.reasons_before.places(words);
         if let Some((direction, end)) = self.move_at(words, subject.end, is_price) {
-            let has_reason = follows(&WORDS.drives)
-                || gives_reason(&words[end..])
-                || reasons_before.iter().any(|reason| reason.end <= subject.start);
-            return Some(Report { direction, has_reason });
+            let report = Report::before(direction, &words[end..]);
+            let is_after_reason =
+                follows(&WORDS.drives) || reasons_before.iter().any(|reason| reason.end <= subject.start);
+            return Some(Report { has_reason: report.has_reason || is_after_reason, ..report });
         }
         let mut between = reasons_before.iter().filter(|reason| reason.start >= subject.end);
         let (direction, _) = between.find_map(|reason| self.move_at(words, reason.end, true))?;
-        Some(Report { direction, has_reason: true })
+        Some(Report { direction, has_reason: true, size: None })
     }
 
     /// The move that follows a subject which ends before `at`, and where its words end.
@@ -205,11 +210,15 @@ pub(super) fn names_a_period(words: &[&str]) -> bool {
         || WORDS.present_periods.places(words).iter().any(follows_a_move)
 }
 
-fn gives_reason(words: &[&str]) -> bool {
-    let others = WORDS.not_reasons.places(words);
-    WORDS.reasons.places(words).into_iter().any(|place| {
-        let is_size = |next: &&str| words[place.start] == "over" && is_number(next);
-        words.get(place.end).is_some_and(|next| !is_size(next))
-            && !others.iter().any(|other| other.contains(&place.start))
-    })
+impl Report {
+    /// Of a move whose verb `rest` follows.
+    fn before(direction: Direction, rest: &[&str]) -> Self {
+        let others = WORDS.not_reasons.places(rest);
+        let has_reason = WORDS.reasons.places(rest).into_iter().any(|place| {
+            let is_size = |next: &&str| rest[place.start] == "over" && is_number(next);
+            rest.get(place.end).is_some_and(|next| !is_size(next))
+                && !others.iter().any(|other| other.contains(&place.start))
+        });
+        Self { direction, has_reason, size: rest.first().and_then(|size| size.parse().ok()) }
+    }
 }

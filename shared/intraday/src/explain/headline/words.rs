@@ -61,6 +61,7 @@ pub(super) struct Words {
     pub opinions: Phrases,
     pub relations: Phrases,
     pub relations_before: Phrases,
+    pub results: Phrases,
     pub routine: Phrases,
     pub common: Phrases,
 }

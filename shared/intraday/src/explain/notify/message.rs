@@ -6,7 +6,7 @@ use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Dataset;
-use crate::explain::compose::{clock, movement, rounded, signed};
+use crate::explain::compose::{clock, movement, rounded, signed, together};
 use crate::explain::evidence::{News, TriggerEvidence};
 use crate::explain::trigger::{Direction, Rule, TriggerKey, title};
 use crate::input::printable::{printable, shortened};
@@ -40,7 +40,7 @@ impl Message {
             (None, Some(part)) if !key.is_market() && market.leads(prices.change) => {
                 format!(" The market's part is {}.", signed(part))
             }
-            _ => String::new(),
+            _ => together(&prices.peers).map_or_default(|peers| format!(" {peers}")),
         };
         let who = who(&key.symbol, dataset);
         let price =

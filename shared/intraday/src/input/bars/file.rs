@@ -12,9 +12,10 @@ use super::file_name::symbol_of_file;
 use super::header::{Header, SymbolColumn, is_ticker_row, repeats_prices};
 use super::row::{Content, RejectedRow, RowReader, Signs};
 use super::running_total::RunningTotal;
-use super::spacing::Spacing;
+use super::spacing::longer_step;
 use super::{Bar, FoundBars, Minute};
 use crate::config::Dataset;
+use crate::config::calendar::WINDOW;
 use crate::input::detect;
 use crate::input::error::Origin;
 use crate::input::number::Numbers;
@@ -35,16 +36,17 @@ pub fn parse(
     wanted: impl Fn(DateTime<Utc>) -> bool,
 ) -> FoundBars {
     let shape = &*detect::shape_of_bars(bytes, shape);
-    let pass = |numbers, signs| {
-        BarsFile::new(origin, RowReader::new(dataset, shape, &origin.file, numbers, signs), &wanted)
-            .read_all(bytes)
+    let pass = |numbers, signs, midnights| {
+        let mut reader = RowReader::new(dataset, shape, &origin.file, numbers, signs);
+        reader.midnights = midnights;
+        BarsFile::new(origin, reader, &wanted).read_all(bytes)
     };
-    let (found, numbers, signs) = pass(Numbers::new(shape.decimal), Signs::default());
-    match (numbers.revised(), signs.revised()) {
-        (None, None) => found,
+    let (found, first) = pass(Numbers::new(shape.decimal), Signs::default(), BTreeSet::new());
+    match (first.numbers.revised(), first.signs.revised()) {
+        (None, None) if first.dates.is_empty() => found,
         (numbers, signs) => {
             drop(found);
-            pass(numbers.unwrap_or(Numbers::new(shape.decimal)), signs.unwrap_or_default()).0
+            pass(numbers.unwrap_or(Numbers::new(shape.decimal)), signs.unwrap_or_default(), first.dates).0
         }
     }
 }
@@ -83,7 +85,8 @@ struct BarsFile<'f, W> {
     names: Vec<String>,
     tickers: Vec<String>,
     has_data: bool,
-    spacing: Spacing,
+    /// The minutes of all rows.
+    starts: BTreeSet<DateTime<Utc>>,
     running_total: RunningTotal,
     /// The symbols that were reported as unknown.
     unknown: BTreeSet<String>,
@@ -162,7 +165,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             names: Vec::new(),
             tickers: Vec::new(),
             has_data: false,
-            spacing: Spacing::default(),
+            starts: BTreeSet::new(),
             running_total: RunningTotal::default(),
             unknown: BTreeSet::new(),
             without_trade: None,
@@ -176,7 +179,8 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
         }
     }
 
-    fn read_all(mut self, bytes: &[u8]) -> (FoundBars, Numbers, Signs) {
+    /// Also returns the reader, with what a second pass needs to know.
+    fn read_all(mut self, bytes: &[u8]) -> (FoundBars, RowReader<'f>) {
         match records::read(bytes, self.reader.shape, &mut self) {
             Ok(0) => {
                 self.found.incomplete = false;
@@ -189,7 +193,11 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             Err(message) => self.refuse(None, None, message),
         }
         self.found.states_zone = self.reader.states_zone;
-        (self.found, self.reader.numbers, self.reader.signs)
+        // Spreadsheets and pandas write midnight as a date. Any other date is a daily bar.
+        let offset = self.reader.shape.label_offset();
+        let has = |label| self.starts.contains(&(label - offset));
+        self.reader.dates.retain(|midnight| has(*midnight + WINDOW) && !has(*midnight));
+        (self.found, self.reader)
     }
 
     /// Why the bars would be misread although each row can be read, with the place and the field if it has them.
@@ -206,7 +214,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
         } else if self.reader.split_minutes.are_most() && !self.has_live_quote {
             // The first bar of each minute would pass for the whole.
             "its bars are shorter than a minute, so none are used; expected one-minute bars".to_owned()
-        } else if let Some(minutes) = self.spacing.minutes().filter(|_| !shape.sparse_bars) {
+        } else if let Some(minutes) = longer_step(&self.starts).filter(|_| !shape.sparse_bars) {
             format!(
                 "its bars are {minutes} minutes apart, so none are used; export one-minute bars. If they are one-minute bars of a \
                  rarely traded symbol, set sparse_bars = true"
@@ -277,13 +285,11 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             }
             Ok((_, Content::LiveQuote)) => self.has_live_quote = true,
             Ok((start, Content::NoTrade)) => {
-                self.spacing.add(start);
+                self.starts.insert(start);
                 self.without_trade.get_or_insert((row.at, 0)).1 += 1;
             }
             Err(RejectedRow { minute, field, message }) => {
-                if let Some(start) = minute {
-                    self.spacing.add(start);
-                }
+                self.starts.extend(minute);
                 if self.ambiguous_number.is_none() && self.reader.numbers.has_refused_any() {
                     self.ambiguous_number = Some((row.at, field, message.clone()));
                 }
@@ -333,7 +339,7 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
     fn check(&mut self, start: DateTime<Utc>, bar: &Bar, at: Position) {
         let dataset = self.reader.dataset;
         self.found.incomplete = false;
-        self.spacing.add(start);
+        self.starts.insert(start);
         self.running_total.add(start, bar);
         self.without_volume += usize::from(bar.volume_missing);
         self.in_session = self.in_session || dataset.session_date(start).is_some();
@@ -369,12 +375,17 @@ impl<'f, W: Fn(DateTime<Utc>) -> bool> BarsFile<'f, W> {
             let message = format!("has no bars within a session of {name} ({zone})");
             self.found.errors.push(self.origin.noted(None, None, message));
         }
-        if self.without_volume > 0 {
-            let message = format!(
-                "{} bar(s) have no volume and are flagged; if the column has a different name, set `fields`",
-                self.without_volume
+        for (field, count, remark) in [
+            ("open", self.reader.without_open, "have no open, so their close is taken for it"),
+            (
+                "volume",
+                self.without_volume,
+                "have no volume and are flagged; if the column has a different name, set `fields`",
+            ),
+        ] {
+            self.found.errors.extend(
+                (count > 0).then(|| self.origin.noted(None, Some(field), format!("{count} bar(s) {remark}"))),
             );
-            self.found.errors.push(self.origin.noted(None, Some("volume"), message));
         }
         if self.running_total.is_likely() {
             for bar in self.found.bars.values_mut().flat_map(Minute::values_mut) {

@@ -1,6 +1,7 @@
 //! One row of a bars file, checked field by field. Only its first error is reported.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use chrono::{DateTime, NaiveDate, TimeDelta, Timelike, Utc};
@@ -68,6 +69,11 @@ pub(super) struct RowReader<'d> {
     pub has_milliseconds: bool,
     pub states_zone: bool,
     pub split_minutes: SplitMinutes,
+    /// How many bars have their close for an open.
+    pub without_open: usize,
+    /// The beginnings of the dates that were written without a time of day, and those that are known to mean a minute.
+    pub dates: BTreeSet<DateTime<Utc>>,
+    pub midnights: BTreeSet<DateTime<Utc>>,
     /// Neighbouring rows often have the same time, which is then parsed once.
     last_time: Option<(String, DateTime<Utc>)>,
 }
@@ -91,6 +97,9 @@ impl<'d> RowReader<'d> {
             has_milliseconds: false,
             states_zone: false,
             split_minutes: SplitMinutes::default(),
+            without_open: 0,
+            dates: BTreeSet::new(),
+            midnights: BTreeSet::new(),
             last_time: None,
         }
     }
@@ -148,7 +157,10 @@ impl<'d> RowReader<'d> {
         }
         let times = TimeReader::new(self.shape, self.dataset.zone);
         let label = match (times.instant(text), since_midnight(text)) {
-            (Err(_), None) if times.lacks_time(text) => return Err(TimeError::OnlyDate),
+            (Err(_), None) if let Some(midnight) = times.midnight(text) => {
+                self.dates.insert(midnight);
+                *self.midnights.get(&midnight).ok_or(TimeError::OnlyDate)?
+            }
             (Err(TimeError::Unknown), Some(time)) => {
                 self.has_milliseconds = true;
                 let midnight = chrono::NaiveDateTime::from(self.date.ok_or(TimeError::NoDate)?);
@@ -182,9 +194,11 @@ impl<'d> RowReader<'d> {
         }
         let volume = header.volume.map(|at| fields[at]).filter(|text| !text.is_empty());
         let volume = volume.map(|text| self.number("volume", text));
+        // Some sources of Chinese bars know no open.
+        let lacks_open = fields[header.prices[0]].is_empty() || open.as_ref().is_ok_and(Decimal::is_zero);
         let bar = Bar {
             symbol,
-            open: open?,
+            open: if lacks_open { close.clone() } else { open }?,
             high: high?,
             low: low?,
             close: close?,
@@ -192,6 +206,7 @@ impl<'d> RowReader<'d> {
             volume: volume.transpose()?.unwrap_or_default(),
         };
         check(&bar)?;
+        self.without_open += usize::from(lacks_open);
         Ok(bar)
     }
 

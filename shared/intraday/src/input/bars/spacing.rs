@@ -1,43 +1,30 @@
 //! Notices a file whose bars are longer or shorter than a minute.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use chrono::{DateTime, Utc};
 
 use crate::config::calendar::floor;
 
 /// A thinly traded symbol has its bars on a wider grid by chance at most once in so many files. That takes twelve
-/// steps of two minutes, six of five, three of an hour, or two of a day.
-const ODDS_MIN: u64 = 4_096;
+/// steps of two minutes, five of five, or two of an hour.
+const ODDS_MIN: f64 = 3_000.0;
 /// Fewer times within the minute of their neighbour are stray rows.
 const SPLITS_MIN: usize = 3;
 
-#[derive(Debug, Default)]
-pub(super) struct Spacing {
-    last: Option<DateTime<Utc>>,
-    /// How often the time has changed, and the greatest common divisor of those changes in minutes.
-    steps: u64,
-    divisor: u64,
-    /// The earliest and the latest time.
-    span: Option<(DateTime<Utc>, DateTime<Utc>)>,
-}
-
-impl Spacing {
-    pub(super) fn add(&mut self, start: DateTime<Utc>) {
-        let mut step = self.last.replace(start).map_or(0, |last| (start - last).num_minutes().unsigned_abs());
-        self.steps += u64::from(step > 0);
-        while step > 0 {
-            (self.divisor, step) = (step, self.divisor % step);
-        }
-        self.span =
-            Some(self.span.map_or((start, start), |(first, last)| (first.min(start), last.max(start))));
+/// The most common step between `starts`, in minutes. `None` if that is one, or the steps may fit it by chance.
+pub(super) fn longer_step(starts: &BTreeSet<DateTime<Utc>>) -> Option<u32> {
+    let mut counts = BTreeMap::<u32, u32>::new();
+    for (start, next) in starts.iter().zip(starts.iter().skip(1)) {
+        *counts.entry((*next - start).num_minutes().try_into().ok()?).or_default() += 1;
     }
-
-    /// `None` for bars of one minute, and if there are too few to tell.
-    pub(super) fn minutes(&self) -> Option<u64> {
-        let (first, last) = self.span?;
-        let places = (last - first).num_minutes().unsigned_abs().checked_div(self.divisor)?;
-        let steps = u32::try_from(self.steps.min(places)).unwrap_or(u32::MAX);
-        (steps > 1 && self.divisor.saturating_pow(steps) >= ODDS_MIN).then_some(self.divisor)
-    }
+    let (&step, _) = counts.iter().rev().max_by_key(|(_, count)| **count)?;
+    let all: u32 = counts.values().sum();
+    let fitting: u32 =
+        counts.iter().filter(|(other, _)| other.is_multiple_of(step)).map(|(_, count)| count).sum();
+    // Each step fits by chance once in `step` times, and each that does not could have been any of them.
+    let log_odds = f64::from(fitting) * f64::from(step).ln() - f64::from(all - fitting) * f64::from(all).ln();
+    (fitting > 1 && log_odds >= ODDS_MIN.ln()).then_some(step)
 }
 
 /// Counts the minutes whose rows have several times.

@@ -60,6 +60,8 @@ pub(super) struct FeedEntries {
     pub total: usize,
     /// They come from rows of CSV or JSON, and not from a feed.
     pub are_rows: bool,
+    /// The name of their column of times says so, as `published_utc` does.
+    pub are_in_utc: bool,
     /// The document may have further entries, which cannot be read as it is.
     pub is_refused: bool,
     /// The address that the feed gives for itself or its site.

@@ -10,20 +10,21 @@ mod filing;
 mod identity;
 mod json;
 mod link;
+mod midnight;
 mod rows;
 mod text;
 mod xml;
 
 use std::collections::HashMap;
 
-use chrono::{DateTime, NaiveTime, Utc};
+use chrono::{DateTime, Utc};
 use entry::{FeedEntries, FeedEntry, ITEMS_MAX};
 pub(super) use rows::check_names;
 use tailcar::job::identity::sha256_hex;
 use tailcar::zone::Zone;
 use url::Url;
 
-use crate::config::{InputSource, Location, Shape};
+use crate::config::{Dataset, InputSource, Location, Shape};
 use crate::input::detect;
 use crate::input::error::{InputErrors, Origin, quoted};
 use crate::input::records::{self, ONLY_HEADER};
@@ -70,7 +71,7 @@ pub struct ParsedFeed {
 }
 
 /// Reads `bytes`, the document that `origin` names, as its `source` says. If that says nothing, the content decides.
-pub fn read(bytes: &[u8], origin: &Origin, source: &InputSource, zone: Zone) -> ParsedFeed {
+pub fn read(bytes: &[u8], origin: &Origin, source: &InputSource, dataset: &Dataset) -> ParsedFeed {
     // Only the site: the rest of the address may hold a key.
     let site = match &source.location {
         Location::Http(request) => {
@@ -83,14 +84,14 @@ pub fn read(bytes: &[u8], origin: &Origin, source: &InputSource, zone: Zone) -> 
         base,
         guid_is_identity: source.guid_is_identity,
         subject: source.subject(&origin.file),
-        ..FeedReader::new(origin, &source.shape, zone)
+        ..FeedReader::new(origin, &source.shape, dataset)
     }
     .read(bytes)
 }
 
-/// Reads a feed that comes from no configured source. Dates without an offset are in `zone`.
-pub fn parse(bytes: &[u8], origin: &Origin, zone: Zone) -> ParsedFeed {
-    FeedReader::new(origin, &Shape::default(), zone).read(bytes)
+/// Reads a feed that comes from no configured source.
+pub fn parse(bytes: &[u8], origin: &Origin, dataset: &Dataset) -> ParsedFeed {
+    FeedReader::new(origin, &Shape::default(), dataset).read(bytes)
 }
 
 /// How many items `bytes` have, usable or not; `None` if they are no document of news.
@@ -167,8 +168,7 @@ struct FeedReader<'f> {
     base: Option<Url>,
     /// The items so far, by identity, as places in the feed.
     seen: HashMap<String, usize>,
-    /// The dataset's zone.
-    zone: Zone,
+    dataset: &'f Dataset,
     /// What is wrong with the first date that cannot be read, and how many items have such a date.
     bad_dates: Option<(String, usize)>,
     /// The zone in which times without an offset were read, unless the source names it.
@@ -183,17 +183,17 @@ struct FeedReader<'f> {
 }
 
 impl<'f> FeedReader<'f> {
-    fn new(origin: &'f Origin, shape: &'f Shape, zone: Zone) -> Self {
+    fn new(origin: &'f Origin, shape: &'f Shape, dataset: &'f Dataset) -> Self {
         Self {
             origin,
             shape,
-            times: TimeReader::new(shape, zone),
+            times: TimeReader::new(shape, dataset.zone),
             guid_is_identity: false,
             has_rows: false,
             subject: None,
             base: None,
             seen: HashMap::new(),
-            zone,
+            dataset,
             bad_dates: None,
             assumed_zone: None,
             bad_link: None,
@@ -206,6 +206,9 @@ impl<'f> FeedReader<'f> {
     fn read(mut self, bytes: &[u8]) -> ParsedFeed {
         let (entries, read) = entries(bytes, self.shape);
         (self.has_rows, self.feed.is_refused) = (entries.are_rows, entries.is_refused);
+        if entries.are_in_utc {
+            self.times = self.times.or_in(Zone::utc());
+        }
         let is_empty = read.is_ok() && entries.total == 0;
         if let Err(message) = read {
             self.leave_out(None, message);
@@ -216,10 +219,6 @@ impl<'f> FeedReader<'f> {
             self.leave_out(None, message);
             return ParsedFeed { unreadable: true, is_refused: true, ..self.feed };
         }
-        // A spreadsheet or pandas gives plain dates this time.
-        let is_midnight =
-            |entry: &FeedEntry| entry.published.as_ref().is_none_or(|text| text.contains("00:00:00"));
-        let has_only_dates = self.has_rows && entries.kept.iter().flatten().all(is_midnight);
         self.base = link::base(self.base.take(), entries.site.iter().chain(&entries.bases));
         for (entry, number) in entries.kept.into_iter().zip(1..) {
             let entry = entry.map_err(|error| format!("cannot be read: {}", quoted(&error)));
@@ -231,12 +230,7 @@ impl<'f> FeedReader<'f> {
             self.feed.is_refused = true;
             self.leave_out(Some("date"), format!("{count} item(s) are skipped, since {first}"));
         }
-        for item in &mut self.feed.items {
-            item.has_time &= !has_only_dates
-                || item
-                    .published_at
-                    .is_some_and(|at| !is_midnight_in(at, self.shape.zone.unwrap_or(self.zone)));
-        }
+        midnight::distrust(&mut self.feed.items, self.shape.zone, self.dataset);
         self.feed.unreadable = self.feed.items.is_empty() && !is_empty;
         self.note_doubts();
         self.feed
@@ -342,7 +336,7 @@ impl<'f> FeedReader<'f> {
         let published_at = date.map(|(at, _)| at);
         let id_of_day = published_at
             .filter(|_| item_id == identity::item_id(None, None, &title))
-            .map(|at| identity::id_of_day(&item_id, at.with_timezone(&self.zone).date_naive()));
+            .map(|at| identity::id_of_day(&item_id, at.with_timezone(&self.dataset.zone).date_naive()));
 
         let headline = text::with_brackets_as_text(&secrets.mask_document(headline));
         let (title, text) = title_and_text(&headline, &secrets.mask_document(body))?;
@@ -387,7 +381,9 @@ impl<'f> FeedReader<'f> {
             _ => format!("{} {error}", quoted(text)),
         })?;
         self.assumed_zone = self.assumed_zone.or_else(|| self.times.assumed_zone(text));
-        Ok(Some((instant, !self.times.lacks_time(text))))
+        // As written, it may be midnight in any zone.
+        let is_midnight = text.contains("00:00:00") && !midnight::is_traded(instant, self.dataset);
+        Ok(Some((instant, !(is_midnight || self.times.lacks_time(text)))))
     }
 
     fn note_doubts(&mut self) {
@@ -446,10 +442,6 @@ impl<'f> FeedReader<'f> {
     fn note(&mut self, field: Option<&str>, message: impl Into<String>) {
         self.feed.errors.push(self.origin.noted(None, field, message));
     }
-}
-
-fn is_midnight_in(at: DateTime<Utc>, zone: Zone) -> bool {
-    [zone, Zone::utc()].iter().any(|zone| at.with_timezone(zone).time() == NaiveTime::MIN)
 }
 
 /// Both without markup. `None` if both are empty.

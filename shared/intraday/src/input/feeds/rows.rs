@@ -69,6 +69,7 @@ impl Rows for Items {
         let is_settled = plain.find(&PUBLISHED[..PUBLISHED.len() - 2]).is_some();
         let mut dates = dates.into_iter();
         self.published = dates.next().unwrap_or_default();
+        self.entries.are_in_utc = self.published.iter().any(|at| self.names[*at].contains("utc"));
         self.other_date =
             dates.next().filter(|_| !is_settled).map(|columns| (names[columns[0]].to_owned(), columns));
         let has = |known: &[&str]| self.names.iter().any(|name| known.contains(&name.as_str()));

@@ -1,11 +1,12 @@
 //! Items of every feed format, and each kind of item or document that cannot be used.
 
 mod configured;
+mod times;
 
 use super::*;
 
 fn parse_text(text: &str) -> ParsedFeed {
-    parse(text.as_bytes(), &Origin::new("news", "feed.xml"), Zone::utc())
+    parse(text.as_bytes(), &Origin::new("news", "feed.xml"), &crate::fixture::IN_UTC)
 }
 
 fn rss(items: &str) -> ParsedFeed {

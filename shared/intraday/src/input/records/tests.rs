@@ -130,7 +130,10 @@ fn bad_row_is_named_and_its_neighbours_are_kept() {
     };
     let good = row("13:30", "10");
     for (bad, expected) in [
-        (row("13:31", "null"), "s/AAPL, row 2, open: is empty, but the other prices are not"),
+        (
+            row("13:31", "10").replace("10.5", "null"),
+            "s/AAPL, row 2, close: is empty, but the other prices are not",
+        ),
         (
             row("13:31:07", "10"),
             "s/AAPL, row 2, timestamp: \"2018-04-04T13:31:07Z\" is not the start of a minute; if it is the latest quote, set live_row = true",
@@ -244,7 +247,7 @@ fn odd_json_row_affects_only_itself_wherever_it_stands() {
         (r#"{"time":"2018-04-04 09:29","o":1,"h":1,"l":1,"c":1}"#, "\"\" is not a symbol"),
         (
             r#"{"time":"2018-04-04 09:29","symbol":"AAPL","o":NaN,"h":-Infinity,"l":1,"c":1}"#,
-            "open: is empty",
+            "high: is empty",
         ),
         (r#"{"timestamp":"a \" NaN","count":NaN}"#, "NaN\" is not a timestamp"),
         ("[1]", "`columns`"),

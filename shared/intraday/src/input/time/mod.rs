@@ -79,6 +79,16 @@ impl<'s> TimeReader<'s> {
         Self { format: shape.time.as_deref(), source_zone: shape.zone, dataset_zone }
     }
 
+    /// For a document that names its `zone`. The source's setting comes first.
+    pub fn or_in(self, zone: Zone) -> Self {
+        Self { source_zone: self.source_zone.or(Some(zone)), ..self }
+    }
+
+    /// The beginning of a date without a time of day.
+    pub fn midnight(&self, text: &str) -> Option<DateTime<Utc>> {
+        covered(calendar::instant_in(self.zone(), self.date(text.trim())?.into()).ok()?).ok()
+    }
+
     /// A date with a time of day.
     pub fn instant(&self, text: &str) -> Result<DateTime<Utc>, TimeError> {
         let text = text.trim();

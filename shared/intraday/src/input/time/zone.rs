@@ -39,8 +39,7 @@ static OFFSET: LazyLock<Regex> = LazyLock::new(|| {
 
 /// The instant of `local` in the zone that `text` begins with.
 ///
-/// An abbreviation means what it does in the source's zone, so CST can be China's. The dataset's zone says less about a
-/// source, and only explains abbreviations that are otherwise unknown.
+/// An abbreviation means what it does in the source's zone, or without one in the dataset's, so CST can be China's.
 pub(super) fn instant(
     local: NaiveDateTime,
     text: &str,
@@ -65,14 +64,10 @@ pub(super) fn instant(
         (instant.offset().abbreviation().as_deref() == name).then(|| instant.to_utc())
     };
     let usual = ABBREVIATIONS.iter().find(|(_, names)| names.split(' ').any(|known| known == name));
-    source
-        .and_then(|zone| used_in(zone, Some(&name)))
+    used_in(source.unwrap_or(dataset), Some(&name))
         .or(usual.map(|(minutes, _)| east(*minutes)))
-        .or_else(|| match source {
-            // The time zone database has no abbreviations for much of the world.
-            Some(zone) => used_in(zone, None).filter(|_| name.ends_with('T')),
-            None => used_in(dataset, Some(&name)),
-        })
+        // The time zone database has no abbreviations for much of the world.
+        .or_else(|| used_in(source?, None).filter(|_| name.ends_with('T')))
         .ok_or(TimeError::Zone)
 }
 

@@ -1,8 +1,8 @@
 //! An extractor made of rules: the same text always gives the same findings.
 //!
 //! Each segment gives one finding per symbol and kind of event. If no event is recognised, the kind is
-//! [`EventKind::Other`] and the confidence is halved: it is only a mention. A headline that tells of the whole
-//! market's move mentions the symbol `*`.
+//! [`EventKind::Other`] and the confidence is halved: it is only a mention. A headline that tells of the move of
+//! the whole market or of a sector mentions the symbol `*`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,7 +60,8 @@ impl RulesExtractor {
                 found.extend(findings(0, symbol, &format!("{TAGGED}{symbol}"), BARE_TICKER, &signs));
             }
         }
-        if Headline::new(headline, MARKET, &[]).report(Mover::Market).is_some() {
+        let read = Headline::new(headline, MARKET, &[]);
+        if read.report(Mover::Market).or(read.report(Mover::Sector).filter(|one| one.has_reason)).is_some() {
             found.extend(findings(0, MARKET, "the market", BARE_TICKER, &[]));
         }
         found

@@ -12,6 +12,8 @@
 //! With `large_move`, the first close that is so far from the previous close is a signal too, unless one has reported it.
 //! The market may absorb that signal, so each time the move has grown by a quarter it is noted as a *milestone*.
 //!
+//! With `confirm_jumps`, a jump is held until the next close. Meanwhile it has the signals that it would have if none came.
+//!
 //! Every edge is inclusive: a reference of exactly 30 or 40 minutes counts, a move of exactly the
 //! threshold crosses, a crossing exactly 30 minutes ago silences.
 
@@ -34,11 +36,14 @@ const FIRST_TICK_ERROR: Decimal = Decimal::from_parts(25, 0, 0, false, 2);
 /// From one milestone to the next.
 const MILESTONE_GROWTH: Decimal = Decimal::from_parts(125, 0, 0, false, 2);
 
+/// So many closes before a session tell whether the last of them is a bad tick.
+pub(super) const HISTORY: usize = 3;
+
 /// What a [`Track`] follows.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Scope<'a> {
     pub dataset: &'a Dataset,
-    /// Closes of earlier sessions only lead in to this one.
+    /// Closes of earlier sessions only lead in to this one, and a later one only decides about its last jump.
     pub session: NaiveDate,
     pub symbol: &'a str,
 }
@@ -90,11 +95,13 @@ pub(super) struct Track {
     /// The newest close that counts.
     last: Option<Close>,
     /// A newer one that jumped, and waits for the next.
-    held: Option<Close>,
+    pub held: Option<Close>,
     /// The newest close that is at least thirty minutes older than `last`.
     lagged: Option<Close>,
     open: Option<Close>,
     previous_close: Option<Close>,
+    /// No close before this minute bears on its previous close.
+    pub reach: Option<DateTime<Utc>>,
     /// The minutes of the bad ticks after `lagged`.
     bad_ticks: Vec<DateTime<Utc>>,
     volatility: Volatility,
@@ -116,24 +123,27 @@ impl Track {
         self.last.map(|close| close.at)
     }
 
-    /// The minute of the close that its gap is measured from.
-    pub(super) fn previous_close_at(&self) -> Option<DateTime<Utc>> {
-        self.previous_close.map(|close| close.at)
+    /// The minute of the held jump, if it has a signal or a milestone.
+    pub(super) fn unconfirmed(&self) -> Option<DateTime<Utc>> {
+        let mut signals = self.signals.iter().chain(&self.milestones);
+        signals.find(|signal| Some(signal.close) == self.held).map(|signal| signal.close.at)
     }
 
     pub(super) fn advance(&mut self, scope: Scope<'_>, closes: &[Close]) {
-        let seen = self.seen();
+        let (closes, later) = closes.split_at(closes.partition_point(|close| close.session <= scope.session));
+        let (seen, held) = (self.seen(), self.held);
+        if seen.is_none() {
+            let earlier = closes.iter().filter(|close| close.session < scope.session);
+            self.reach = earlier.rev().nth(HISTORY - 1).map(|close| close.at);
+        }
+        for signals in [&mut self.signals, &mut self.milestones] {
+            signals.retain(|signal| Some(signal.close) != held);
+        }
         for &close in closes.iter().filter(|close| Some(close.at) > seen) {
-            if let Some(held) = self.held.take() {
-                if self.is_bad_tick(held, close) {
-                    self.bad_ticks.push(held.at);
-                } else if held.session == close.session {
-                    self.accept(scope, held, Some(close), closes);
-                } else {
-                    // It is the previous close. A signal would belong to a session that is over, and silence this one's.
-                    self.open.get_or_insert(held);
-                    self.last = Some(held);
-                }
+            match self.held.take() {
+                Some(held) if self.is_bad_tick(held, close) => self.bad_ticks.push(held.at),
+                Some(held) => self.accept(scope, held, Some(close), closes),
+                None => {}
             }
             if self.open.is_some_and(|open| open.session != close.session) {
                 self.begin_session(scope, close);
@@ -144,6 +154,13 @@ impl Track {
             } else {
                 self.accept(scope, close, None, closes);
             }
+        }
+        if let Some(held) =
+            self.held.filter(|held| later.first().is_none_or(|next| !self.is_bad_tick(*held, *next)))
+        {
+            let mut accepted = self.clone();
+            accepted.accept(scope, held, None, closes);
+            (self.signals, self.milestones) = (accepted.signals, accepted.milestones);
         }
     }
 

@@ -3,14 +3,16 @@
 //! A new close advances its symbol's track; a change to an older one restarts that track alone.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use chrono::{DateTime, NaiveDate, TimeDelta, Utc};
 use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
 
-use super::rules::{REFERENCE_AGE_MIN, Scope, Signal, Track, has_milestones};
+use super::rules::{HISTORY, REFERENCE_AGE_MIN, Scope, Signal, Track, has_milestones};
 use super::{Close, Closes, Context, Direction, MARKET, Rule, TriggerKey, Values};
 use crate::config::Dataset;
+use crate::config::calendar::WINDOW;
 use crate::explain::evidence::Market;
 use crate::explain::market::{Moves, SAMPLE_SIZE, Sample};
 use crate::explain::relevance::CLOSED_MAX;
@@ -19,6 +21,10 @@ use crate::explain::trigger::has_doubled;
 /// How many windows before a session lead in to it. In a market that never closes, the thirty-minute rule looks back this
 /// many minutes: 40 to a reference, 40 to the reference of the previous bar, and 30 of silence.
 pub const LEAD_IN: u8 = 110;
+/// A jump is reported without its next bar once so much time has been collected after it, or trading has ended.
+pub const PATIENCE: TimeDelta = TimeDelta::minutes(3);
+/// For so long after the next open, a bar can still show that a session's last jump was a bad tick.
+const LEAD_OUT: TimeDelta = TimeDelta::minutes(30);
 /// A large move is the market's only if that has made this share of it: three quarters.
 const LARGE_MOVE_SHARE: Decimal = Decimal::from_parts(75, 0, 0, false, 2);
 /// How many closes are held in memory at once.
@@ -55,15 +61,17 @@ pub struct State {
     market_moves: Vec<Signal>,
     /// The session's triggers, where milestones need them.
     reported: Vec<TriggerKey>,
+    /// The jumps up to this minute have waited long enough for their next bar.
+    waited: Option<DateTime<Utc>>,
 }
 
 impl State {
     /// Raise it when the fields or the rules change.
-    pub const VERSION: u32 = 3;
+    pub const VERSION: u32 = 4;
 
     /// The symbols whose previous close a window at `start`, before the lead-in, may have or have had.
     pub fn reached_from(&self, start: DateTime<Utc>) -> Changes {
-        let tracks = self.tracks.iter().filter(|(_, track)| track.previous_close_at() <= Some(start));
+        let tracks = self.tracks.iter().filter(|(_, track)| track.reach <= Some(start));
         tracks.map(|(symbol, _)| (symbol.clone(), start)).collect()
     }
 
@@ -87,7 +95,7 @@ pub struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    /// `minutes` are those with bars, oldest first, of the session and its lead-in.
+    /// `minutes` are those with bars, oldest first, of the session, its lead-in and its [`lead_out`].
     pub fn new(
         dataset: &'a Dataset,
         session: NaiveDate,
@@ -97,13 +105,23 @@ impl<'a> Scan<'a> {
         Self { dataset, session, minutes, former_sample: state.sample(dataset), state, first_change: None }
     }
 
-    pub fn plan(&mut self, changes: Changes) -> Vec<Batch> {
-        let Some(&newest) = self.minutes.last() else { return Vec::new() };
-        self.first_change = changes.values().min().copied().filter(|_| !self.state.tracks.is_empty());
+    /// `newest` is the last minute that was collected, with or without bars.
+    pub fn plan(&mut self, changes: Changes, newest: DateTime<Utc>) -> Vec<Batch> {
+        let goes_on = self.dataset.session_date(newest + WINDOW).is_some();
+        let waited = Some(if goes_on { newest - PATIENCE } else { newest });
+        let former = std::mem::replace(&mut self.state.waited, waited);
+        let jumps = self.state.tracks.values().filter_map(Track::unconfirmed);
+        let due = jumps.filter(|at| (Some(*at) <= former) != (Some(*at) <= waited));
+        self.first_change =
+            changes.values().copied().chain(due).min().filter(|_| !self.state.tracks.is_empty());
         let mut by_position = BTreeMap::<_, Vec<String>>::new();
         for (symbol, changed) in changes {
-            let resumable = self.state.tracks.get(&symbol).filter(|track| track.seen() < Some(changed));
-            by_position.entry(resumable.and_then(Track::position)).or_default().push(symbol);
+            let (track, session) = (self.state.tracks.get(&symbol), self.dataset.session_date(changed));
+            if session <= Some(self.session) || track.is_some_and(|track| track.held.is_some()) {
+                let resumable =
+                    track.filter(|track| session >= Some(self.session) && track.seen() < Some(changed));
+                by_position.entry(resumable.and_then(Track::position)).or_default().push(symbol);
+            }
         }
         let mut batches = Vec::new();
         for (position, symbols) in by_position {
@@ -122,14 +140,16 @@ impl<'a> Scan<'a> {
         batches
     }
 
-    /// The symbols of `batch` that did not trade in the lead-in, as after a halt. The last close that each has before the
+    /// The symbols of `batch` that hardly traded in the lead-in, as after a halt. The last closes that each has before the
     /// lead-in must be put in front of its `closes`.
     pub fn without_lead_in(&self, batch: &Batch, closes: &Closes) -> Vec<String> {
         let is_needed = batch.restarts && self.dataset.triggers.previous_close.is_some();
-        let lacking = closes
+        let is_short = |own: &[Close]| own.partition_point(|close| close.session < self.session) < HISTORY;
+        closes
             .iter()
-            .filter(|(_, own)| is_needed && own.first().is_some_and(|first| first.session == self.session));
-        lacking.map(|(symbol, _)| symbol.clone()).collect()
+            .filter(|(_, own)| is_needed && is_short(own))
+            .map(|(symbol, _)| symbol.clone())
+            .collect()
     }
 
     pub fn feed(&mut self, batch: Batch, closes: &Closes) {
@@ -241,10 +261,12 @@ impl<'a> Scan<'a> {
 
     /// Those in `list` of each track, from [`since`](Self::since) on.
     fn signals(&self, list: fn(&Track) -> &[Signal]) -> impl Iterator<Item = (&str, &Signal)> {
-        let since = self.since();
-        let tracks = self.state.tracks.iter();
-        let all = tracks
-            .flat_map(move |(symbol, track)| list(track).iter().map(move |signal| (symbol.as_str(), signal)));
+        let (since, waited) = (self.since(), self.state.waited);
+        let all = self.state.tracks.iter().flat_map(move |(symbol, track)| {
+            let counts =
+                move |signal: &&Signal| Some(signal.close) != track.held || Some(signal.close.at) <= waited;
+            list(track).iter().filter(counts).map(move |signal| (symbol.as_str(), signal))
+        });
         all.filter(move |(_, signal)| signal.close.session == self.session && Some(signal.close.at) >= since)
     }
 
@@ -286,13 +308,14 @@ impl<'a> Scan<'a> {
 
     /// Does all steps with closes that are in memory.
     pub(super) fn run(mut self, changes: Changes, closes: &Closes) -> (Option<DateTime<Utc>>, Triggers) {
-        for batch in self.plan(changes) {
+        for batch in self.plan(changes, self.minutes.last().copied().unwrap_or_default()) {
             let mut selected = batch.select(closes);
             for symbol in self.without_lead_in(&batch, &selected) {
                 let first = self.minutes[0];
-                let last =
-                    closes[&symbol].iter().rfind(|close| close.at < first && first - close.at <= CLOSED_MAX);
-                selected.entry(symbol).or_default().splice(..0, last.copied());
+                let earlier =
+                    closes[&symbol].iter().filter(|close| close.at < first && first - close.at <= CLOSED_MAX);
+                let last: Vec<_> = earlier.rev().take(HISTORY).copied().collect();
+                selected.entry(symbol).or_default().splice(..0, last.into_iter().rev());
             }
             self.feed(batch, &selected);
         }
@@ -352,8 +375,14 @@ pub fn lead_in_age(dataset: &Dataset) -> TimeDelta {
     if dataset.triggers.previous_close.is_some() { CLOSED_MAX } else { TimeDelta::minutes(LEAD_IN.into()) }
 }
 
+/// The first minutes after `session`, if they can decide about its last jump.
+pub fn lead_out(dataset: &Dataset, session: NaiveDate) -> Option<Range<DateTime<Utc>>> {
+    let close = dataset.triggers.confirm_jumps.then(|| dataset.session_windows(session).last())??;
+    dataset.windows_between(close + WINDOW, close + CLOSED_MAX).next().map(|open| open..open + LEAD_OUT)
+}
+
 /// Every trigger that follows from `closes`, computed at once.
-pub fn triggers(closes: &Closes, dataset: &Dataset) -> BTreeMap<TriggerKey, Values> {
+pub fn triggers(closes: &Closes, dataset: &Dataset) -> Triggers {
     let windows: BTreeSet<_> = closes.values().flatten().map(|close| (close.at, close.session)).collect();
     let windows = Vec::from_iter(windows);
     let mut found = BTreeMap::new();
@@ -361,11 +390,12 @@ pub fn triggers(closes: &Closes, dataset: &Dataset) -> BTreeMap<TriggerKey, Valu
         let (open, session) = own[0];
         let earlier = &windows[..windows.partition_point(|(at, _)| *at < open)];
         let lead_in = &earlier[earlier.len().saturating_sub(LEAD_IN.into())..];
-        let minutes = lead_in.iter().chain(own).map(|(at, _)| *at);
+        let after = lead_out(dataset, session).unwrap_or_default();
+        let later = windows.iter().filter(|(at, date)| *date > session && after.contains(at));
+        let minutes = lead_in.iter().chain(own).chain(later).map(|(at, _)| *at);
         let minutes: Vec<_> = minutes.filter(|at| open - *at <= lead_in_age(dataset)).collect();
         let changes = closes.keys().map(|symbol| (symbol.clone(), open)).collect();
-        let (_, triggers) = Scan::new(dataset, session, &minutes, &mut State::default()).run(changes, closes);
-        found.extend(triggers.into_iter().map(|(key, (values, _))| (key, values)));
+        found.extend(Scan::new(dataset, session, &minutes, &mut State::default()).run(changes, closes).1);
     }
     found
 }

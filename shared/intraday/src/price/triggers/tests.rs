@@ -32,5 +32,5 @@ fn real_day(dataset: &Dataset) -> BTreeMap<TriggerKey, Values> {
     for closes in closes.values_mut() {
         closes.sort_by_key(|close| close.at);
     }
-    scan::triggers(&closes, dataset)
+    scan::triggers(&closes, dataset).into_iter().map(|(key, (values, _))| (key, values)).collect()
 }

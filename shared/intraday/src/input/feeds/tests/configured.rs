@@ -8,7 +8,7 @@ fn read_with(entries: &str, bytes: &[u8]) -> ParsedFeed {
     let place = if entries.contains("url =") { "" } else { "folder = 'x'" };
     let text = BUNDLED.replace("folder = \"input/news\"", &format!("{place}\n{entries}"));
     let dataset = Config::load(&text).unwrap().datasets.remove(0);
-    read(bytes, &Origin::new("s", "a"), &dataset.news[0], dataset.zone)
+    read(bytes, &Origin::new("s", "a"), &dataset.news[0], &dataset)
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn place_without_any_link_is_named_but_one_without_a_summary_is_not() {
         let text = BUNDLED.replace("folder = \"input/news\"", &declared);
         let dataset = Config::load(&text).unwrap().datasets.remove(0);
         let answer = b"[{\"title\": \"A\", \"published\": \"2018-04-04T13:30:00Z\"}]";
-        let feed = super::read(answer, &Origin::new("s", "a"), &dataset.news[0], dataset.zone);
+        let feed = super::read(answer, &Origin::new("s", "a"), &dataset.news[0], &dataset);
         (feed.items.len(), feed.errors.kept.iter().map(ToString::to_string).collect::<Vec<_>>())
     };
     let expected = "s/a: link: no row has \"href\"; rows have \"title, published\"";
@@ -240,4 +240,22 @@ fn two_date_columns_must_agree_unless_one_is_named() {
     }
     let named = read("fields = { published = \"date\" }", "2025-01-09 08:05,2025-04-03 09:00");
     assert_eq!(shown(&named.items[0]), "2025-01-09T13:05:00Z A ");
+}
+
+#[test]
+fn encoding_may_have_the_name_that_python_and_windows_give_it() {
+    for (name, encoding, title) in [
+        ("cp949", encoding_rs::EUC_KR, "가람"),
+        ("CP932", encoding_rs::SHIFT_JIS, "株価"),
+        ("cp936", encoding_rs::GBK, "股价"),
+        ("cp950", encoding_rs::BIG5, "股價"),
+        ("latin-1", encoding_rs::WINDOWS_1252, "Börse"),
+        ("utf-8-sig", encoding_rs::UTF_8, "Börse"),
+    ] {
+        let text = format!("date,title\n2025-04-03 08:05,{title}\n");
+        assert_eq!(
+            read_with(&format!("encoding = '{name}'"), &encoding.encode(&text).0).items[0].title,
+            title
+        );
+    }
 }

@@ -86,7 +86,7 @@ fn newsapi_stays_within_100_requests_a_day_and_gives_no_cut_text() {
     let response = br#"{"articles": [{"title": "A", "url": "https://e.org/a", "description": "Whole.", "content": "Cu [+9 chars]"}]}"#;
 
     assert_eq!(
-        feeds::read(response, &Origin::new("s", "a"), &source, tailcar::zone::Zone::utc()).items[0].text,
+        feeds::read(response, &Origin::new("s", "a"), &source, &crate::fixture::IN_UTC).items[0].text,
         "Whole."
     );
     assert!(source.pace.interval * 100 >= chrono::TimeDelta::days(1));

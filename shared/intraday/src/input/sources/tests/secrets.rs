@@ -31,7 +31,7 @@ async fn read(declaration: &str) -> (Vec<FeedItem>, String) {
     let fetched = fetcher().fetch(&source, wanted(FileKind::News), MOST).await;
     let (mut items, mut shown, mut errors) = (Vec::new(), String::new(), InputErrors::default());
     read_each(&[source], vec![fetched], &mut errors, |source, document, origin| {
-        let feed = feeds::read(&document.bytes, origin, source, tailcar::zone::Zone::utc());
+        let feed = feeds::read(&document.bytes, origin, source, &crate::fixture::IN_UTC);
         shown = format!("{shown}{} {feed:?}", origin.file);
         items.extend(feed.items);
     });

@@ -10,7 +10,7 @@ use crate::explain::trigger::fixture::{at, close};
 use crate::price::triggers::scan::{Changes, Scan, State, Triggers};
 use crate::price::triggers::{Closes, TriggerKey};
 
-/// Midnight, at which the scanned session follows another.
+/// Midnight, at which one session follows another.
 const OPEN: i64 = 630;
 
 /// A symbol, a minute and its new price; `None` removes the bar.
@@ -31,9 +31,15 @@ fn history(random: &mut Rng) -> Vec<Commit> {
     commits
 }
 
-fn scan(dataset: &Dataset, closes: &Closes, changes: Changes, state: &mut State, stored: &mut Triggers) {
+fn scan(
+    (dataset, minute): (&Dataset, i64),
+    closes: &Closes,
+    changes: Changes,
+    state: &mut State,
+    stored: &mut Triggers,
+) {
     let minutes = Vec::from_iter(closes.values().flatten().map(|close| close.at).collect::<BTreeSet<_>>());
-    let (since, found) = Scan::new(dataset, at(OPEN).date_naive(), &minutes, state).run(changes, closes);
+    let (since, found) = Scan::new(dataset, at(minute).date_naive(), &minutes, state).run(changes, closes);
     stored.retain(|key, _| Some(key.at) < since);
     stored.extend(found);
     *state = serde_json::from_slice(&serde_json::to_vec(state).unwrap()).unwrap();
@@ -47,7 +53,9 @@ mod long {
         let mut all = Triggers::new();
         let always_open =
             Dataset { zone: tailcar::zone::Zone::utc(), session: Session::always(), ..shipped() };
-        for (seed, dataset) in (0..40).zip([fixed(), always_open].iter().cycle()) {
+        let fixed = fixed();
+        let sessions = [(&fixed, OPEN), (&always_open, OPEN), (&always_open, OPEN - 1)];
+        for (seed, session) in (0..60).zip(sessions.into_iter().cycle()) {
             let mut random = Rng::with_seed(seed);
             let (mut closes, mut state, mut stored) = (Closes::new(), State::default(), Triggers::new());
             for commits in history(&mut random).chunks(random.usize(4..30)) {
@@ -60,12 +68,12 @@ mod long {
                     let first = changes.entry(symbol.clone()).or_insert(at(*minute));
                     *first = at(*minute).min(*first);
                 }
-                scan(dataset, &closes, changes, &mut state, &mut stored);
+                scan(session, &closes, changes, &mut state, &mut stored);
             }
 
             let mut at_once = Triggers::new();
             let everything = closes.keys().map(|symbol| (symbol.clone(), at(0))).collect();
-            scan(dataset, &closes, everything, &mut State::default(), &mut at_once);
+            scan(session, &closes, everything, &mut State::default(), &mut at_once);
             assert_eq!(stored, at_once, "seed {seed}");
             all.extend(stored);
         }

@@ -24,7 +24,7 @@ fn found(dataset: &Dataset, symbols: Vec<Vec<Close>>) -> Vec<String> {
     let closes: Closes = ('A'..).map(String::from).zip(symbols).collect();
     let mut found = Vec::from_iter(triggers(&closes, dataset));
     found.sort_by_key(|(key, _)| key.at);
-    let lines = found.iter().map(|(key, values)| {
+    let lines = found.iter().map(|(key, (values, _))| {
         let percent = (values.r#move() * Decimal::ONE_HUNDRED).round_dp(1).normalize();
         format!("{} {} {} {percent}", (key.at - at(0)).num_minutes(), key.symbol, key.rule.as_str())
     });
@@ -118,10 +118,30 @@ fn lone_bad_tick_is_neither_a_move_nor_a_reference_wherever_it_is() {
 }
 
 #[test]
-fn jump_in_the_last_bar_is_the_previous_close() {
+fn jump_in_the_last_bar_is_reported_once_and_is_the_previous_close() {
     let last = YESTERDAY.end - 1;
-    assert_eq!(of_steps(&[(last, "92")]), [""; 0]);
+    assert_eq!(of_steps(&[(last, "92")]), ["-1051 A THIRTY_MINUTES -8"]);
     assert_eq!(of_steps(&[(last, "102"), (0, "91.8")]), ["0 A PREVIOUS_CLOSE -10"]);
+    assert_eq!(
+        of_steps(&[(last, "92"), (0, "82.8")]),
+        ["-1051 A THIRTY_MINUTES -8", "0 A PREVIOUS_CLOSE -10"]
+    );
+}
+
+#[test]
+fn jump_before_a_halt_is_reported_after_three_minutes_unless_the_next_bar_takes_it_back() {
+    let beside = |until: i64, reopening: Option<(i64, &str)>| {
+        let halted = (0..=8).map(|minute| close(minute, if minute < 8 { "100" } else { "60" }));
+        let halted = halted.chain(reopening.map(|(minute, price)| close(minute, price))).collect();
+        let other = (0..391).chain(1_440..1_450).take_while(|minute| *minute <= until);
+        found(&shipped(), vec![halted, other.map(|minute| close(minute, "100")).collect()])
+    };
+    assert_eq!(beside(10, None), [""; 0]);
+    assert_eq!(beside(11, None), ["8 A THIRTY_MINUTES -40"]);
+    for minute in [20, 1_445] {
+        assert_eq!(beside(minute, Some((minute, "60"))), ["8 A THIRTY_MINUTES -40"]);
+        assert_eq!(beside(minute, Some((minute, "100"))), [""; 0]);
+    }
 }
 
 #[test]

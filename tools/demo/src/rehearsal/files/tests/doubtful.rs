@@ -55,18 +55,31 @@ fn previous_close_is_each_symbols_own_last_price() {
         "LAST.csv",
         &bars(&[(2, "13:00", 179, "100"), (2, "15:59", 1, "92"), (3, "09:30", 4, "92")], 1),
     );
-    assert_eq!(moves(&folder, "America/New_York"), ["HALT PREVIOUS_CLOSE 13:30Z"]);
+    assert_eq!(
+        moves(&folder, "America/New_York"),
+        ["HALT PREVIOUS_CLOSE 13:30Z", "LAST THIRTY_MINUTES 19:59Z"]
+    );
 }
 
 #[test]
-fn closing_auction_of_seoul_is_the_previous_close() {
+fn closing_auction_of_seoul_is_a_move_and_the_previous_close() {
     let folder = Folder::new("auction");
     for (symbol, open) in [("000050", "940"), ("000060", "846")] {
         let spans =
             [(2, "14:30", 50, "1000"), (2, "15:30", 1, "940"), (2, "16:00", 1, "940"), (3, "09:00", 4, open)];
         folder.write(&format!("{symbol}.csv"), &bars(&spans, 1));
     }
-    assert_eq!(moves(&folder, "Asia/Seoul"), ["000060 PREVIOUS_CLOSE 00:00Z"]);
+    assert_eq!(
+        moves(&folder, "Asia/Seoul"),
+        ["000050 THIRTY_MINUTES 06:30Z", "000060 PREVIOUS_CLOSE 00:00Z", "000060 THIRTY_MINUTES 06:30Z"]
+    );
+}
+
+#[test]
+fn file_that_loses_most_of_its_bars_stops_the_demo() {
+    let folder = Folder::new("dropped");
+    folder.write("ACME.csv", &bars(&[(2, "09:30", 6, "-1"), (3, "09:30", 4, "100")], 1));
+    assert!(refusal(&folder).contains("most bars of a file"));
 }
 
 #[test]

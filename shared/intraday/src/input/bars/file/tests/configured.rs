@@ -179,7 +179,7 @@ fn milliseconds_since_midnight_take_their_date_from_the_file() {
 #[test]
 fn bars_of_several_minutes_are_refused_and_a_few_thin_ones_are_not() {
     for (step, count, is_refused) in
-        [(5, 20, true), (60, 7, true), (1_440, 3, true), (1, 20, false), (5, 4, false)]
+        [(5, 20, true), (60, 3, true), (1_440, 3, true), (1, 20, false), (5, 4, false)]
     {
         let rows: Vec<_> =
             (0..count).map(|number| format!("{},1,1,1,1,1\n", 1_522_848_600 + 60 * step * number)).collect();
@@ -188,6 +188,44 @@ fn bars_of_several_minutes_are_refused_and_a_few_thin_ones_are_not() {
         assert_eq!(matches!(&found[..], [only] if only.contains("minutes apart")), is_refused, "{found:?}");
         assert_eq!(parse_with("sparse_bars = true", "AMD.csv", &text).bars.len(), rows.len());
     }
+}
+
+#[test]
+fn odd_rows_hide_no_longer_bars_and_a_thin_share_has_none() {
+    let step = |minutes: Vec<i64>| {
+        let rows: Vec<_> =
+            minutes.iter().map(|minute| format!("{},1,1,1,1,1\n", 1_522_848_600 + 60 * minute)).collect();
+        let found = summary("", "AMD.csv", &format!("t,o,h,l,c,v\n{}", rows.concat())).concat();
+        found.split_once(" minutes apart").map(|(before, _)| before.rsplit(' ').next().unwrap().to_owned())
+    };
+    for odd in [346, 348] {
+        assert_eq!(step((0..350).step_by(5).chain([odd]).collect()).unwrap(), "5");
+    }
+    let day = |day: i64| (0..390).step_by(60).chain([389]).map(move |minute| day * 1_440 + minute);
+    assert_eq!(step((0..3).flat_map(day).collect()).unwrap(), "60");
+    let mut random = fastrand::Rng::with_seed(1);
+    for one_in in [2, 3, 10, 30, 100].repeat(4) {
+        assert_eq!(step((0..390).filter(|_| random.u8(..one_in) == 0).collect()), None, "{one_in}");
+    }
+}
+
+#[test]
+fn close_is_taken_for_a_missing_open_with_one_remark() {
+    let text = "t,o,h,l,c,v\n2018-04-04 09:30,0.0,101,99,100,5\n2018-04-04 09:31,,101,99,100,5\n";
+    let found = parse_with("", "AMD.csv", text);
+    assert_eq!((found.bars.len(), opening_bar(&found).open), (2, Decimal::ONE_HUNDRED));
+    assert_matches!(&found.errors.kept[..], [only] if only.message.starts_with("2 bar(s) have no open"));
+}
+
+#[test]
+fn date_is_midnight_only_if_the_next_minute_has_a_bar() {
+    let minutes = |times: &[&str]| {
+        let text = format!("t,o,h,l,c,v\n{},1,1,1,1,5\n", times.join(",1,1,1,1,5\n"));
+        parse_with("", "AMD.csv", &text).bars.keys().map(|at| at.format("%R").to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(minutes(&["2018-04-04", "2018-04-04 00:01:00"]), ["04:00", "04:01"]);
+    assert_eq!(minutes(&["2018-04-04 00:01:00", "2018-04-04"]), ["04:00", "04:01"]);
+    assert_eq!(minutes(&["2018-04-04", "2018-04-04 09:30:00"]), ["13:30"]);
 }
 
 #[test]
