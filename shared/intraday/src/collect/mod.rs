@@ -152,5 +152,10 @@ async fn all(steps: Vec<impl Future<Output = Result<(), CollectError>>>) -> Resu
     results.into_iter().collect()
 }
 
+/// One value of each row, as `unnest` takes them.
+fn column<'r, R, T>(rows: &'r [R], value: impl Fn(&'r R) -> T) -> Vec<T> {
+    rows.iter().map(value).collect()
+}
+
 #[cfg(test)]
 mod tests;

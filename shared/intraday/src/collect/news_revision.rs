@@ -3,11 +3,12 @@
 use std::collections::{HashMap, HashSet};
 
 use chrono::{DateTime, Utc};
-use serde_json::{Value, json};
+use serde_json::json;
 use sqlx::{PgConnection, PgExecutor};
 use tailcar::Part;
 use tailcar::fault::FaultPoint;
 
+use super::column;
 use crate::input::feeds::document::ItemDocument;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,22 +103,6 @@ pub async fn insert(
     documents: &[(ItemDocument, Part)],
     sender: Option<&str>,
 ) -> Result<HashSet<String>, sqlx::Error> {
-    let column =
-        |value: fn(&ItemDocument) -> &str| documents.iter().map(|(document, _)| value(document)).collect();
-    let items: Vec<&str> = column(|document| &document.item_id);
-    let revisions: Vec<&str> = column(|document| &document.revision);
-    let datasets: Vec<&str> = column(|document| &document.dataset);
-    let feeds: Vec<&str> = column(|document| &document.feed);
-    let titles: Vec<&str> = column(|document| &document.title);
-    let links: Vec<Option<&str>> = documents.iter().map(|(document, _)| document.link.as_deref()).collect();
-    let published: Vec<DateTime<Utc>> = documents.iter().map(|(document, _)| document.published_at).collect();
-    let keys: Vec<&str> = documents.iter().map(|(_, part)| part.key.as_str()).collect();
-    let offsets: Vec<i64> = documents.iter().map(|(_, part)| part.offset).collect();
-    let lengths: Vec<i64> = documents.iter().map(|(_, part)| part.length).collect();
-    let tags: Vec<Value> = documents.iter().map(|(document, _)| json!(document.symbols)).collect();
-    let own_ids: Vec<Option<&str>> =
-        documents.iter().map(|(document, _)| document.own_id.as_deref()).collect();
-    let have_times: Vec<bool> = documents.iter().map(|(document, _)| document.has_time).collect();
     let new = sqlx::query_scalar!(
         r#"
         -- news_revision::insert
@@ -134,20 +119,20 @@ pub async fn insert(
             on conflict (item_id, revision) do nothing
         returning item_id
         "#,
-        &items as &[&str],
-        &revisions as &[&str],
-        &datasets as &[&str],
-        &feeds as &[&str],
-        &titles as &[&str],
-        &links as &[Option<&str>],
-        &published,
-        &keys as &[&str],
-        &offsets,
-        &lengths,
+        &column(documents, |(document, _)| document.item_id.as_str()) as &[&str],
+        &column(documents, |(document, _)| document.revision.as_str()) as &[&str],
+        &column(documents, |(document, _)| document.dataset.as_str()) as &[&str],
+        &column(documents, |(document, _)| document.feed.as_str()) as &[&str],
+        &column(documents, |(document, _)| document.title.as_str()) as &[&str],
+        &column(documents, |(document, _)| document.link.as_deref()) as &[Option<&str>],
+        &column(documents, |(document, _)| document.published_at),
+        &column(documents, |(_, part)| part.key.as_str()) as &[&str],
+        &column(documents, |(_, part)| part.offset),
+        &column(documents, |(_, part)| part.length),
         sender,
-        &tags,
-        &own_ids as &[Option<&str>],
-        &have_times,
+        &column(documents, |(document, _)| json!(document.symbols)),
+        &column(documents, |(document, _)| document.own_id.as_deref()) as &[Option<&str>],
+        &column(documents, |(document, _)| document.has_time),
     )
     .fetch_all(tx)
     .fault_point("news_revision::insert")

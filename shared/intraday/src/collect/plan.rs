@@ -136,15 +136,8 @@ impl Plan {
     }
 
     fn schedule(dataset: &Dataset, end: DateTime<Utc>) -> Self {
-        Self {
-            purpose: Purpose::Schedule,
-            now: end,
-            windows: dataset.windows_between(end - LOOK_BACK, end - WINDOW).collect(),
-            since: end - LOOK_BACK,
-            news_until: Some(end),
-            too_recent: 0,
-            next: None,
-        }
+        let windows = dataset.windows_between(end - LOOK_BACK, end - WINDOW).collect();
+        Self { purpose: Purpose::Schedule, windows, since: end - LOOK_BACK, ..Self::only_news(end) }
     }
 
     /// A run without windows, for news of before the minute `now`.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
-use rust_decimal::Decimal;
 use sqlx::{PgConnection, PgExecutor};
 use tailcar::fault::FaultPoint;
 
+use super::column;
 use crate::input::bars::{Bar, Minute};
 
 pub(super) struct StoredBar {
@@ -50,7 +50,18 @@ impl Changes {
         let changed = self.written.iter().filter(|one| one.corrections > 0).map(|one| &one.bar.symbol);
         let outdated: Vec<&str> = changed.chain(&self.removed).map(String::as_str).collect();
         if !outdated.is_empty() {
-            remove(&mut *tx, dataset, start, &outdated).await?;
+            sqlx::query!(
+                r#"
+                -- price_bar::remove
+                delete from price_bar where dataset = $1 and window_start = $2 and symbol = any($3)
+                "#,
+                dataset,
+                start,
+                &outdated as &[&str],
+            )
+            .execute(&mut *tx)
+            .fault_point("price_bar::remove")
+            .await?;
         }
         insert(tx, dataset, start, &self.written).await
     }
@@ -106,41 +117,10 @@ pub(super) async fn read_stored(
             volume: row.volume,
             volume_missing: row.volume_missing,
         };
-        (
-            row.symbol,
-            StoredBar {
-                bar,
-                corrections: row.corrections,
-                source_rank: row.source_rank,
-                from_backfill: row.from_backfill,
-            },
-        )
+        let (corrections, source_rank, from_backfill) = (row.corrections, row.source_rank, row.from_backfill);
+        (row.symbol, StoredBar { bar, corrections, source_rank, from_backfill })
     });
     Ok(bars.collect())
-}
-
-async fn remove(
-    tx: &mut PgConnection,
-    dataset: &str,
-    start: DateTime<Utc>,
-    symbols: &[&str],
-) -> Result<(), sqlx::Error> {
-    sqlx::query!(
-        r#"
-        -- price_bar::remove
-        delete from price_bar
-         where dataset = $1
-           and window_start = $2
-           and symbol = any($3)
-        "#,
-        dataset,
-        start,
-        symbols as &[&str],
-    )
-    .execute(tx)
-    .fault_point("price_bar::remove")
-    .await?;
-    Ok(())
 }
 
 /// The window must not have bars of their symbols.
@@ -153,13 +133,13 @@ async fn insert(
     if bars.is_empty() {
         return Ok(());
     }
-    let symbols: Vec<&str> = bars.iter().map(|one| one.bar.symbol.as_str()).collect();
-    let ranks: Vec<_> = bars.iter().map(|one| one.source_rank).collect();
-    let column =
-        |value: fn(&Bar) -> Decimal| bars.iter().map(|one| value(&one.bar)).collect::<Vec<Decimal>>();
     sqlx::query!(
         r#"
         -- price_bar::insert
+        -- This tells the price job that the window's count of bars includes some that it ignores.
+        with marked as (
+            insert into backfilled_window (dataset, window_start) select $1, $2 where true = any ($12::boolean[]) on conflict do nothing
+        )
         insert into price_bar (dataset, window_start, symbol, open, high, low, close, volume, volume_missing, corrections,
                                source_rank, from_backfill)
         select $1, $2, bar.*
@@ -169,16 +149,16 @@ async fn insert(
         "#,
         dataset,
         start,
-        &symbols as &[&str],
-        &column(|bar| bar.open),
-        &column(|bar| bar.high),
-        &column(|bar| bar.low),
-        &column(|bar| bar.close),
-        &column(|bar| bar.volume),
-        &bars.iter().map(|one| one.bar.volume_missing).collect::<Vec<_>>(),
-        &bars.iter().map(|one| one.corrections).collect::<Vec<_>>(),
-        &ranks as &[Option<i16>],
-        &bars.iter().map(|one| one.from_backfill).collect::<Vec<_>>(),
+        &column(bars, |one| one.bar.symbol.as_str()) as &[&str],
+        &column(bars, |one| one.bar.open),
+        &column(bars, |one| one.bar.high),
+        &column(bars, |one| one.bar.low),
+        &column(bars, |one| one.bar.close),
+        &column(bars, |one| one.bar.volume),
+        &column(bars, |one| one.bar.volume_missing),
+        &column(bars, |one| one.corrections),
+        &column(bars, |one| one.source_rank) as &[Option<i16>],
+        &column(bars, |one| one.from_backfill),
     )
     .execute(tx)
     .fault_point("price_bar::insert")

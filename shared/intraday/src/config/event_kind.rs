@@ -1,9 +1,9 @@
 //! The kinds of event that news can report about a company.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// Stored as text and never parsed back, so a release can read rows with kinds that it does not know.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum EventKind {
     /// Results of a quarter or a year.

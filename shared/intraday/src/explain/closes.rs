@@ -1,14 +1,14 @@
 //! Reads closes by symbol and minute.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use chrono::{DateTime, NaiveDate, Utc};
 use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
-use sqlx::PgConnection;
+use sqlx::{PgConnection, PgExecutor};
 use tailcar::fault::FaultPoint;
 
-use super::relevance::CLOSED_MAX;
 use crate::config::Dataset;
 
 /// A symbol without bars costs a look-up for each window. So many are a few seconds' work.
@@ -87,12 +87,16 @@ pub fn windows_searched(dataset: &Dataset) -> i64 {
     i64::try_from((LOOKUPS_MAX / dataset.instruments.len().max(1)).max(WINDOWS_MIN)).unwrap_or(i64::MAX)
 }
 
-/// The last three closes of each of `symbols` before the minute `end`, leaving out what a backfill stored.
+/// The last close of each of `symbols` in `span`; `for_triggers`, the last three that no backfill stored.
+///
+/// Looks only at the last `windows`, if given, since a symbol without bars costs a look-up for each.
 pub async fn last_before(
-    tx: &mut PgConnection,
-    dataset: &Dataset,
-    symbols: &[String],
-    end: DateTime<Utc>,
+    db: impl PgExecutor<'_>,
+    dataset: &str,
+    symbols: &[&str],
+    span: Range<DateTime<Utc>>,
+    windows: Option<i64>,
+    for_triggers: bool,
 ) -> Result<Closes, sqlx::Error> {
     if symbols.is_empty() {
         return Ok(BTreeMap::new());
@@ -104,7 +108,7 @@ pub async fn last_before(
         with recent as (
             select array(select window_start
                            from tailcar_outbox.collection_window
-                          where dataset = $1 and window_start >= $3 and window_start < $4 and not backfilled
+                          where dataset = $1 and window_start >= $3 and window_start < $4 and not ($6 and backfilled)
                           order by window_start desc
                           limit $5) as starts
         )
@@ -116,22 +120,23 @@ pub async fn last_before(
          cross join unnest($2::text[]) as asked (symbol)
          cross join lateral (select win.window_start, bar.close
                                from unnest(starts) with ordinality as win (window_start, place)
-                              -- "offset 0" makes the planner look up each bar, and stop at the third.
+                              -- "offset 0" makes the planner look up each bar, and stop at the limit.
                               cross join lateral (select close
                                                     from price_bar
                                                    where dataset = $1 and window_start = win.window_start
-                                                     and symbol = asked.symbol and not from_backfill
+                                                     and symbol = asked.symbol and not ($6 and from_backfill)
                                                   offset 0) as bar
                               order by place
-                              limit 3) as newest
+                              limit case when $6 then 3 else 1 end) as newest
         "#,
-        dataset.name,
-        symbols,
-        end - CLOSED_MAX,
-        end,
-        windows_searched(dataset),
+        dataset,
+        symbols as &[&str],
+        span.start,
+        span.end,
+        windows,
+        for_triggers,
     )
-    .fetch_all(tx)
+    .fetch_all(db)
     .fault_point("explain::closes::last_before")
     .await?;
     Ok(by_symbol(rows))

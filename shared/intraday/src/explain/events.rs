@@ -46,7 +46,30 @@ async fn publish(
     details: Option<Value>,
 ) -> Result<(), Error> {
     let Some(queue) = &dataset.triggers.publish_to else { return Ok(()) };
-    let Some(numbered) = number(tx, &dataset.name, key, details.is_some()).await? else { return Ok(()) };
+    let numbered = sqlx::query!(
+        r#"
+        -- explain::events::number
+        update price_trigger as trigger
+           set event_count = trigger.event_count + 1,
+               announced   = $6
+          from price_trigger as former
+         where (trigger.dataset, trigger.symbol, trigger.rule, trigger.direction, trigger.window_start) = ($1, $2, $3, $4, $5)
+           and (former.dataset, former.symbol, former.rule, former.direction, former.window_start) = ($1, $2, $3, $4, $5)
+           and (former.announced or $6)
+        returning trigger.event_count as sequence, former.announced as was_announced
+        "#,
+        dataset.name,
+        key.symbol,
+        key.rule.as_str(),
+        key.direction.as_str(),
+        key.at,
+        details.is_some(),
+    )
+    .fetch_optional(&mut *tx)
+    .fault_point("explain::events::number")
+    .await?;
+    // Nobody has heard of the trigger that is withdrawn.
+    let Some(numbered) = numbered else { return Ok(()) };
     let kind = match details {
         None => "WITHDRAWN",
         Some(_) if numbered.was_announced => "REVISED",
@@ -74,41 +97,4 @@ async fn publish(
         id: None,
     };
     tailcar::publish(tx, &event).await.map(drop)
-}
-
-struct Numbered {
-    sequence: i32,
-    was_announced: bool,
-}
-
-/// Takes the trigger's next event number; `None` if there is nothing to tell.
-async fn number(
-    tx: &mut PgConnection,
-    dataset: &str,
-    key: &TriggerKey,
-    stands: bool,
-) -> Result<Option<Numbered>, sqlx::Error> {
-    sqlx::query_as!(
-        Numbered,
-        r#"
-        -- explain::events::number
-        update price_trigger as trigger
-           set event_count = trigger.event_count + 1,
-               announced   = $6
-          from price_trigger as former
-         where (trigger.dataset, trigger.symbol, trigger.rule, trigger.direction, trigger.window_start) = ($1, $2, $3, $4, $5)
-           and (former.dataset, former.symbol, former.rule, former.direction, former.window_start) = ($1, $2, $3, $4, $5)
-           and (former.announced or $6)
-        returning trigger.event_count as sequence, former.announced as was_announced
-        "#,
-        dataset,
-        key.symbol,
-        key.rule.as_str(),
-        key.direction.as_str(),
-        key.at,
-        stands,
-    )
-    .fetch_optional(tx)
-    .fault_point("explain::events::number")
-    .await
 }

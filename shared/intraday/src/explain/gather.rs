@@ -33,11 +33,8 @@ pub async fn evidence(
     let (threshold, after, market) = if let Some(context) = context {
         (context.threshold, context.confirmation, context.market)
     } else {
-        (
-            key.rule.floor(dataset).unwrap_or_default(),
-            None,
-            market(tx, dataset, key, values.reference_at).await?,
-        )
+        let market = market(tx, dataset, key, values.reference_at).await?;
+        (key.rule.floor(dataset).unwrap_or_default(), None, market)
     };
     let is_overnight =
         key.rule == Rule::PreviousClose && values.extended_hours != Some(ExtendedHours::AfterClose);

@@ -35,7 +35,6 @@ use self::choice::{Cause, ChooseHandler};
 use self::compose::{Explanation, ExplanationVerdict};
 use self::evidence::{News, TriggerEvidence};
 use self::notify::NotifyHandler;
-use self::rows::Stored;
 use self::trigger::Values;
 use crate::config::Config;
 use crate::job_types::EXPLAIN;
@@ -125,7 +124,7 @@ async fn explain(
     // With other news its numbers would mean something else.
     let sentences = worded.filter(|worded| worded.news == evidence.news).map(|worded| worded.cause);
     let explanation = Explanation::of(&evidence, dataset.zone, sentences);
-    let written = rows::write(tx, subject, &explanation).await? == Stored::Written;
+    let written = rows::write(tx, subject, &explanation).await?;
     if written {
         events::explained(tx, dataset, &subject.key, &values, &explanation).await?;
     }

@@ -9,7 +9,6 @@
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, TimeDelta, Utc};
-use rust_decimal::Decimal;
 use sqlx::PgConnection;
 use sqlx::types::Json;
 use tailcar::fault::FaultPoint;
@@ -91,58 +90,38 @@ pub async fn affected(
     }
     lock_news(tx, config, &found.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     let mut bears_on = mentions.to_vec();
-    for dataset in
-        config.datasets.iter().filter(|dataset| chooses || dataset.instruments.len() <= SAMPLE_SIZE)
-    {
+    for dataset in config.datasets.iter().filter(|one| chooses || one.instruments.len() <= SAMPLE_SIZE) {
         for (title, published_at) in titles {
-            for Moved { symbol, change, market } in moved(tx, &dataset.name, *published_at).await? {
-                let related =
-                    market.as_ref().zip(change).map_or_default(|(market, change)| market.related(change));
+            // In a sampled market nothing is related, so only the symbol is read.
+            let moved = sqlx::query!(
+                r#"
+                -- explain::revise::moved
+                select distinct symbol, change as "change?", market as "market: Json<Market>"
+                  from price_trigger
+                  left join lateral (select move as change, context -> 'market' as market
+                                      where context -> 'market' -> 'sampled' = 'false' and symbol <> $4) as whole on true
+                 where dataset = $1
+                   -- Anywhere on earth.
+                   and session_date between $2::date - 1 and $3::date + 1
+                   and withdrawn_at is null
+                "#,
+                dataset.name,
+                (*published_at - AFTER_MAX).date_naive(),
+                (*published_at + CLOSED_MAX).date_naive(),
+                MARKET,
+            );
+            for row in moved.fetch_all(&mut *tx).fault_point("explain::revise::moved").await? {
+                let whole = row.market.as_ref().zip(row.change);
+                let related = whole.map_or_default(|(market, change)| market.related(change));
                 if found.iter().any(|one| related.contains(&one.as_str()))
-                    || chooses && Scope::new(dataset, &symbol).relation(title, &found).is_some()
+                    || chooses && Scope::new(dataset, &row.symbol).relation(title, &found).is_some()
                 {
-                    bears_on.push((symbol, *published_at));
+                    bears_on.push((row.symbol, *published_at));
                 }
             }
         }
     }
     of_symbols(tx, config, &bears_on).await
-}
-
-struct Moved {
-    symbol: String,
-    /// These two are left out if the market is sampled, since nothing is related then.
-    change: Option<Decimal>,
-    market: Option<Json<Market>>,
-}
-
-/// The triggers for which news of this time may count.
-async fn moved(
-    tx: &mut PgConnection,
-    dataset: &str,
-    published_at: DateTime<Utc>,
-) -> Result<Vec<Moved>, sqlx::Error> {
-    sqlx::query_as!(
-        Moved,
-        r#"
-        -- explain::revise::moved
-        select distinct symbol, change as "change?", market as "market: Json<Market>"
-          from price_trigger
-          left join lateral (select move as change, context -> 'market' as market
-                              where context -> 'market' -> 'sampled' = 'false' and symbol <> $4) as whole on true
-         where dataset = $1
-           -- Anywhere on earth.
-           and session_date between $2::date - 1 and $3::date + 1
-           and withdrawn_at is null
-        "#,
-        dataset,
-        (published_at - AFTER_MAX).date_naive(),
-        (published_at + CLOSED_MAX).date_naive(),
-        MARKET,
-    )
-    .fetch_all(tx)
-    .fault_point("explain::revise::moved")
-    .await
 }
 
 async fn of_symbols(

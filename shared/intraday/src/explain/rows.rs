@@ -10,13 +10,6 @@ use super::compose::Explanation;
 use super::trigger::{Context, Values};
 use crate::config::ExtendedHours;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stored {
-    Written,
-    /// The stored explanation has the same verdict and evidence, and no worse a text.
-    Unchanged,
-}
-
 /// Locks the row of a trigger and returns it; `None` if it was withdrawn or has another revision.
 pub async fn lock(
     tx: &mut PgConnection,
@@ -59,11 +52,12 @@ pub async fn lock(
     }))
 }
 
+/// Returns `false` if the stored explanation has the same verdict and evidence, and no worse a text.
 pub async fn write(
     tx: &mut PgConnection,
     subject: &Subject,
     explanation: &Explanation,
-) -> Result<Stored, sqlx::Error> {
+) -> Result<bool, sqlx::Error> {
     let Subject { dataset, key, revision } = subject;
     let written = sqlx::query!(
         r#"
@@ -96,5 +90,5 @@ pub async fn write(
     .execute(tx)
     .fault_point("explanation::rows::write")
     .await?;
-    Ok(if written.rows_affected() == 1 { Stored::Written } else { Stored::Unchanged })
+    Ok(written.rows_affected() == 1)
 }

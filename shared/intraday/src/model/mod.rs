@@ -129,12 +129,9 @@ impl Model {
         let error = match self.client.ask(prompt).await {
             Ok(answer) => {
                 let text = answer.whole();
-                if answer.is_prompt_cut {
-                    // The same prompt is worth another call once the server has a larger context.
-                    rows::release(&self.db, &digest).await?;
-                } else {
-                    rows::keep(&self.db, &digest, text.unwrap_or_default()).await?;
-                }
+                // A prompt that was cut is worth another call once the server has a larger context.
+                let kept = (!answer.is_prompt_cut).then(|| text.unwrap_or_default());
+                rows::settle(&self.db, &digest, kept).await?;
                 info!(answer.input_tokens, answer.output_tokens, "asked the model");
                 let checked = text.and_then(check);
                 let failure = checked.as_ref().err().map(Unusable::to_string);
@@ -143,7 +140,7 @@ impl Model {
             }
             Err(error) => error,
         };
-        rows::release(&self.db, &digest).await?;
+        rows::settle(&self.db, &digest, None).await?;
         health::record(&self.db, &self.settings.id, Some(error.summary())).await?;
         if !matches!(error, AskError::Busy(..) | AskError::Failed(_) | AskError::Refused(_)) {
             error!(model = self.settings.id, error = %Chain(&error), "the model is misconfigured");

@@ -8,7 +8,7 @@ use tailcar::fault::FaultPoint;
 /// The result of trying to reserve a question.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Reservation {
-    /// The caller asks, then calls [`keep`] or [`release`].
+    /// The caller asks, then calls [`settle`].
     Granted,
     /// Another job is asking.
     HeldByAnother,
@@ -45,11 +45,6 @@ pub(super) async fn reserve(
     if reserved.rows_affected() == 1 {
         return Ok(Reservation::Granted);
     }
-    known(db, digest, lasting).await
-}
-
-/// Why a question could not be reserved.
-async fn known(db: &PgPool, digest: &str, lasting: Duration) -> Result<Reservation, sqlx::Error> {
     let answer = sqlx::query_scalar!(
         r#"
         -- model::rows::known
@@ -71,38 +66,19 @@ async fn known(db: &PgPool, digest: &str, lasting: Duration) -> Result<Reservati
     })
 }
 
-/// Stores the answer, unless there is one already.
-pub(super) async fn keep(db: &PgPool, digest: &str, answer: &str) -> Result<(), sqlx::Error> {
+/// Stores the `answer`, unless there is one already. Without one, others may ask at once, and the question does not count.
+pub(super) async fn settle(db: &PgPool, digest: &str, answer: Option<&str>) -> Result<(), sqlx::Error> {
     sqlx::query!(
         r#"
-        -- model::rows::keep
-        update model_answer
-           set answer = $2
-         where digest = $1
-           and answer is null
+        -- model::rows::settle
+        with released as (delete from model_answer where digest = $1 and answer is null and $2::text is null)
+        update model_answer set answer = $2 where digest = $1 and answer is null and $2 is not null
         "#,
         digest,
         answer,
     )
     .execute(db)
-    .fault_point("model::rows::keep")
-    .await?;
-    Ok(())
-}
-
-/// Lets others ask at once. A question without an answer costs nothing and does not count.
-pub(super) async fn release(db: &PgPool, digest: &str) -> Result<(), sqlx::Error> {
-    sqlx::query!(
-        r#"
-        -- model::rows::release
-        delete from model_answer
-         where digest = $1
-           and answer is null
-        "#,
-        digest,
-    )
-    .execute(db)
-    .fault_point("model::rows::release")
+    .fault_point("model::rows::settle")
     .await?;
     Ok(())
 }

@@ -83,75 +83,26 @@ async fn symbols(tx: &mut PgConnection, item_id: &str, revision: &str) -> Result
     .await
 }
 
-/// Creates missing buckets, locks them all in the order of their key, and changes them.
+/// Changes each bucket by one, in the order of their key, so that two jobs cannot deadlock.
 async fn add(tx: &mut PgConnection, changes: &BTreeMap<MentionBucket, i32>) -> Result<(), sqlx::Error> {
-    let symbols: Vec<&str> = changes.keys().map(|(symbol, _)| symbol.as_str()).collect();
-    let hours: Vec<DateTime<Utc>> = changes.keys().map(|(_, hour)| *hour).collect();
-    let counts: Vec<i32> = changes.values().copied().collect();
-    ensure(&mut *tx, &symbols, &hours).await?;
-    lock(&mut *tx, &symbols, &hours).await?;
-    change(tx, &symbols, &hours, &counts).await
-}
-
-async fn ensure(tx: &mut PgConnection, symbols: &[&str], hours: &[DateTime<Utc>]) -> Result<(), sqlx::Error> {
+    let (symbols, hours): (Vec<_>, Vec<_>) = changes.keys().cloned().unzip();
     sqlx::query!(
         r#"
-        -- news::mentions::ensure
-        insert into mention_bucket (symbol, bucket_start, mentions)
-        select symbol, hour, 0
-          from unnest($1::text[], $2::timestamptz[]) as bucket (symbol, hour)
-         order by symbol, hour
-            on conflict (symbol, bucket_start) do nothing
-        "#,
-        symbols as &[&str],
-        hours,
-    )
-    .execute(tx)
-    .fault_point("news::mentions::ensure")
-    .await?;
-    Ok(())
-}
-
-async fn lock(tx: &mut PgConnection, symbols: &[&str], hours: &[DateTime<Utc>]) -> Result<(), sqlx::Error> {
-    sqlx::query!(
-        r#"
-        -- news::mentions::lock
-        select
-          from mention_bucket bucket
-          join unnest($1::text[], $2::timestamptz[]) as change (symbol, hour)
-            on (bucket.symbol, bucket.bucket_start) = (change.symbol, change.hour)
-         order by bucket.symbol, bucket.bucket_start
-           for update of bucket
-        "#,
-        symbols as &[&str],
-        hours,
-    )
-    .execute(tx)
-    .fault_point("news::mentions::lock")
-    .await?;
-    Ok(())
-}
-
-async fn change(
-    tx: &mut PgConnection,
-    symbols: &[&str],
-    hours: &[DateTime<Utc>],
-    counts: &[i32],
-) -> Result<(), sqlx::Error> {
-    sqlx::query!(
-        r#"
-        -- news::mentions::change
-        update mention_bucket bucket
-           set mentions = mentions + change.count
+        -- news::mentions::add
+        insert into mention_bucket as bucket (symbol, bucket_start, mentions)
+        -- The table's check would refuse a proposed row with -1, so 0 stands for it.
+        select symbol, hour, greatest(count, 0)
           from unnest($1::text[], $2::timestamptz[], $3::integer[]) as change (symbol, hour, count)
-         where (bucket.symbol, bucket.bucket_start) = (change.symbol, change.hour)
+         order by symbol, hour
+            on conflict (symbol, bucket_start) do update
+           set mentions = bucket.mentions + case excluded.mentions when 0 then -1 else 1 end
         "#,
-        symbols as &[&str],
-        hours,
-        counts,
+        &symbols,
+        &hours,
+        &changes.values().copied().collect::<Vec<_>>(),
     )
     .execute(tx)
-    .fault_point("news::mentions::change")
+    .fault_point("news::mentions::add")
     .await?;
     Ok(())
 }

@@ -1,9 +1,9 @@
 //! The rows of a revision and the head of its item.
 
 use chrono::{DateTime, Utc};
-use rust_decimal::Decimal;
 use serde::Deserialize;
 use sqlx::PgConnection;
+use sqlx::types::Json;
 use tailcar::fault::FaultPoint;
 
 use crate::news::extraction::Finding;
@@ -92,13 +92,6 @@ pub(super) async fn insert_findings(
     revision: &RevisionRef,
     findings: &[Finding],
 ) -> Result<(), sqlx::Error> {
-    let segments: Vec<i32> =
-        findings.iter().map(|finding| i32::try_from(finding.segment).unwrap_or(i32::MAX)).collect();
-    let symbols: Vec<&str> = findings.iter().map(|finding| finding.symbol.as_str()).collect();
-    let kinds: Vec<&str> = findings.iter().map(|finding| finding.kind.as_str()).collect();
-    let confidences: Vec<Decimal> = findings.iter().map(|finding| finding.confidence).collect();
-    let matched: Vec<&str> = findings.iter().map(|finding| finding.matched.as_str()).collect();
-    let readers: Vec<&str> = findings.iter().map(|finding| finding.read_by.as_str()).collect();
     sqlx::query!(
         r#"
         -- news::rows::insert_findings
@@ -108,18 +101,13 @@ pub(super) async fn insert_findings(
                (row_number() over (partition by segment order by place) - 1
                 + (select count(*) from news_finding where (item_id, revision, segment_index) = ($1, $2, segment)))::integer,
                symbol, kind, confidence, matched, read_by
-          from unnest($3::integer[], $4::text[], $5::text[], $6::numeric[], $7::text[], $8::text[])
+          from rows from (jsonb_to_recordset($3) as (segment integer, symbol text, kind text, confidence numeric, matched text, read_by text))
                with ordinality as finding (segment, symbol, kind, confidence, matched, read_by, place)
          order by place
         "#,
         revision.item_id,
         revision.revision,
-        &segments,
-        &symbols as &[&str],
-        &kinds as &[&str],
-        &confidences,
-        &matched as &[&str],
-        &readers as &[&str],
+        Json(findings) as _,
     )
     .execute(tx)
     .fault_point("news::rows::insert_findings")
@@ -133,7 +121,7 @@ pub(super) async fn move_head(
     revision: &RevisionRef,
     collected: &Collected,
 ) -> Result<Head, sqlx::Error> {
-    if insert_head(&mut *tx, revision, collected).await? {
+    if write_head(&mut *tx, revision, collected, false).await? {
         return Ok(Head::First);
     }
     let head = sqlx::query!(
@@ -152,22 +140,25 @@ pub(super) async fn move_head(
     if head.sequence >= collected.sequence {
         return Ok(Head::Newer);
     }
-    replace_head(tx, revision, collected).await?;
+    write_head(tx, revision, collected, true).await?;
     Ok(Head::Replaced { revision: head.revision, title: head.title, published_at: head.published_at })
 }
 
-/// Waits if another job is just inserting the item's first head.
-async fn insert_head(
+/// Returns whether it wrote. Waits if another job is just writing the item's head.
+async fn write_head(
     tx: &mut PgConnection,
     revision: &RevisionRef,
     collected: &Collected,
+    replaces: bool,
 ) -> Result<bool, sqlx::Error> {
-    let inserted = sqlx::query!(
+    let written = sqlx::query!(
         r#"
-        -- news::rows::insert_head
+        -- news::rows::write_head
         insert into news_item (item_id, revision, sequence, title, link, published_at)
         values ($1, $2, $3, $4, $5, $6)
-            on conflict (item_id) do nothing
+            on conflict (item_id) do update
+           set revision = $2, sequence = $3, title = $4, link = $5, published_at = $6, extracted_at = clock_timestamp()
+         where $7
         "#,
         revision.item_id,
         revision.revision,
@@ -175,41 +166,10 @@ async fn insert_head(
         collected.title,
         collected.link,
         collected.published_at,
+        replaces,
     )
     .execute(tx)
-    .fault_point("news::rows::insert_head")
+    .fault_point("news::rows::write_head")
     .await?;
-    Ok(inserted.rows_affected() == 1)
-}
-
-/// Call it under the lock of [`move_head`].
-async fn replace_head(
-    tx: &mut PgConnection,
-    revision: &RevisionRef,
-    collected: &Collected,
-) -> Result<(), sqlx::Error> {
-    sqlx::query!(
-        r#"
-        -- news::rows::replace_head
-        update news_item
-           set revision     = $2,
-               sequence     = $3,
-               title        = $4,
-               link         = $5,
-               published_at = $6,
-               extracted_at = clock_timestamp()
-         where item_id = $1
-           and sequence < $3
-        "#,
-        revision.item_id,
-        revision.revision,
-        collected.sequence,
-        collected.title,
-        collected.link,
-        collected.published_at,
-    )
-    .execute(tx)
-    .fault_point("news::rows::replace_head")
-    .await?;
-    Ok(())
+    Ok(written.rows_affected() == 1)
 }

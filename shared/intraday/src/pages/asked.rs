@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use sqlx::PgPool;
 use tailcar::api::Problem;
 use tailcar::job::identity::sha256_hex;
+use url::form_urlencoded::Serializer;
 use utoipa::IntoParams;
 
 use crate::config::Config;
@@ -61,11 +62,6 @@ impl Position {
     }
 }
 
-/// The parameters that a list has beside its [`Span`].
-pub trait Filter: DeserializeOwned + IntoParams {
-    fn symbol(&mut self) -> Option<&mut String>;
-}
-
 /// Which entries of a list to read. `F` holds the filters that this list has.
 #[derive(Clone, Debug)]
 pub struct Wanted<F> {
@@ -104,7 +100,7 @@ fn position(cursor: &str, query: &str) -> Option<Position> {
     Some(Position { at: DateTime::from_timestamp_micros(at.parse().ok()?)?, key: key.to_owned() })
 }
 
-impl<F: Filter> FromRequestParts<PgPool> for Asked<F> {
+impl<F: DeserializeOwned + IntoParams> FromRequestParts<PgPool> for Asked<F> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, db: &PgPool) -> Result<Self, Problem> {
@@ -131,13 +127,15 @@ impl<F: Filter> FromRequestParts<PgPool> for Asked<F> {
             })?,
         };
         let config: Arc<Config> = parts.extensions.get().cloned().expect("the routes have a configuration");
-        let (mut filter, count) = (read::<F>(&parts.uri)?, i64::from(span.limit) + 1);
         // Rows have the configured spelling.
-        if let Some(symbol) = filter.symbol()
+        if let Some((_, symbol)) = given.iter_mut().find(|(name, _)| name == "symbol")
             && let Some(configured) = config.dataset(&span.dataset).and_then(|dataset| dataset.symbol(symbol))
         {
             configured.clone_into(symbol);
         }
+        let respelled = Serializer::for_suffix("/?".to_owned(), 2).extend_pairs(given).finish().parse();
+        let respelled = respelled.map_err(|_| Problem::bad_request("the query is too long"))?;
+        let (filter, count) = (read(&respelled)?, i64::from(span.limit) + 1);
         Ok(Self {
             db: db.clone(),
             config,

@@ -10,7 +10,7 @@ use tailcar::fault::FaultPoint;
 use utoipa::{IntoParams, ToSchema};
 
 use super::answer::{Answer, Entry, Needs};
-use super::asked::{Asked, Filter, Position, Span, Wanted};
+use super::asked::{Asked, Position, Span, Wanted};
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
@@ -20,12 +20,6 @@ pub struct BarFilter {
     #[serde(default)]
     #[param(inline, required = false)]
     pub bucket: Bucket,
-}
-
-impl Filter for BarFilter {
-    fn symbol(&mut self) -> Option<&mut String> {
-        Some(&mut self.symbol)
-    }
 }
 
 #[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]

@@ -11,19 +11,13 @@ use tailcar::fault::FaultPoint;
 use utoipa::{IntoParams, ToSchema};
 
 use super::answer::{Answer, Entry, Needs};
-use super::asked::{Asked, Filter, Position, Span, Wanted};
+use super::asked::{Asked, Position, Span, Wanted};
 
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct NewsFilter {
     /// Only items that mention it.
     pub symbol: Option<String>,
-}
-
-impl Filter for NewsFilter {
-    fn symbol(&mut self) -> Option<&mut String> {
-        self.symbol.as_mut()
-    }
 }
 
 /// The newest text of an item that was read.
@@ -107,12 +101,6 @@ pub async fn read(db: &PgPool, wanted: &Wanted<NewsFilter>) -> Result<Vec<NewsIt
 #[into_params(parameter_in = Query)]
 pub struct SymbolFilter {
     pub symbol: String,
-}
-
-impl Filter for SymbolFilter {
-    fn symbol(&mut self) -> Option<&mut String> {
-        Some(&mut self.symbol)
-    }
 }
 
 /// How many items that were published in an hour mention a symbol.

@@ -9,11 +9,10 @@ use maud::{Markup, html};
 use rust_decimal::Decimal;
 use sqlx::PgPool;
 use tailcar::api::table;
-use tailcar::fault::FaultPoint;
 
 use super::session::Session;
 use super::text::{coloured_percent, price};
-use crate::explain::closes::windows_searched;
+use crate::explain::closes::{self, windows_searched};
 use crate::explain::relevance::CLOSED_MAX;
 use crate::explain::trigger::change;
 use crate::price::triggers::scan::LEAD_IN;
@@ -118,7 +117,6 @@ async fn previous_closes_within(
     Ok(closes)
 }
 
-/// Looks only at the last `windows` of `span`, if given, since a symbol without bars costs a look-up for each.
 async fn last_closes(
     db: &PgPool,
     dataset: &str,
@@ -126,37 +124,6 @@ async fn last_closes(
     span: Range<DateTime<Utc>>,
     windows: Option<i64>,
 ) -> Result<HashMap<String, Decimal>, sqlx::Error> {
-    let rows = sqlx::query!(
-        r#"
-        -- pages::quotes::last_closes
-        with recent as (
-            select array(select window_start
-                           from tailcar_outbox.collection_window
-                          where dataset = $1 and window_start >= $3 and window_start < $4
-                          order by window_start desc
-                          limit $5) as starts
-        )
-        select asked.symbol as "symbol!", newest.close
-          from recent
-         cross join unnest($2::text[]) as asked (symbol)
-         cross join lateral (select bar.close
-                               from unnest(starts) with ordinality as win (window_start, place)
-                              -- "offset 0" makes the planner look up each bar, and stop at the first.
-                              cross join lateral (select close
-                                                    from price_bar
-                                                   where dataset = $1 and window_start = win.window_start and symbol = asked.symbol
-                                                  offset 0) as bar
-                              order by place
-                              limit 1) as newest
-        "#,
-        dataset,
-        symbols as &[&str],
-        span.start,
-        span.end,
-        windows,
-    )
-    .fetch_all(db)
-    .fault_point("pages::quotes::last_closes")
-    .await?;
-    Ok(rows.into_iter().map(|row| (row.symbol, row.close)).collect())
+    let closes = closes::last_before(db, dataset, symbols, span, windows, false).await?;
+    Ok(closes.into_iter().map(|(symbol, last)| (symbol, last[0].price)).collect())
 }

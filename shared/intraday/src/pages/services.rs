@@ -10,34 +10,30 @@ use crate::config::Config;
 use crate::explain::notify::WEBHOOK;
 
 pub(super) async fn warnings(db: &PgPool, config: &Config, zone: Zone) -> Result<Markup, sqlx::Error> {
-    let mut warnings = Vec::new();
-    if let Some(model) = &config.model {
-        let what =
-            html! { strong { "Causes may be missing. " } "The last call of the model " q { (model.id) } };
-        warnings.push(warning(db, &model.id, &what, zone).await?);
-    }
-    if config.notifications.webhook.is_some() {
-        let what = html! { strong { "Notices may be missing. " } "The last request to the webhook" };
-        warnings.push(warning(db, WEBHOOK, &what, zone).await?);
-    }
-    Ok(html! { @for warning in warnings { (warning) } })
-}
-
-async fn warning(db: &PgPool, service: &str, what: &Markup, zone: Zone) -> Result<Markup, sqlx::Error> {
-    let last = sqlx::query!(
+    let model = config.model.iter().map(|model| {
+        (
+            model.id.as_str(),
+            html! { strong { "Causes may be missing. " } "The last call of the model " q { (model.id) } },
+        )
+    });
+    let webhook = config.notifications.webhook.iter().map(|_| {
+        (WEBHOOK, html! { strong { "Notices may be missing. " } "The last request to the webhook" })
+    });
+    let failures = sqlx::query!(
         r#"
         -- pages::services::warning
-        select failed_at, failure from model_failure where model = $1
+        select model as service, failed_at, failure from model_failure
         "#,
-        service,
     )
-    .fetch_optional(db)
+    .fetch_all(db)
     .fault_point("pages::services::warning")
     .await?;
     Ok(html! {
-        @if let Some(last) = last {
-            p.banner.warn {
-                (what) " failed on " (last.failed_at.with_timezone(&zone).format("%-d %b at %R")) ": " (last.failure)
+        @for (service, what) in model.chain(webhook) {
+            @if let Some(last) = failures.iter().find(|last| last.service == service) {
+                p.banner.warn {
+                    (what) " failed on " (last.failed_at.with_timezone(&zone).format("%-d %b at %R")) ": " (last.failure)
+                }
             }
         }
     })

@@ -14,7 +14,7 @@ use tailcar::fault::FaultPoint;
 use utoipa::{IntoParams, ToSchema};
 
 use super::answer::{Answer, BYTES_MAX, Entry, Needs, dataset};
-use super::asked::{Asked, Filter, Position, Span, Wanted};
+use super::asked::{Asked, Position, Span, Wanted};
 use super::sources;
 use crate::config::{Dataset, ExtendedHours};
 use crate::explain::compose::ExplanationVerdict;
@@ -27,12 +27,6 @@ pub struct TriggerFilter {
     /// Only those with this explanation.
     #[param(inline)]
     pub verdict: Option<ExplanationVerdict>,
-}
-
-impl Filter for TriggerFilter {
-    fn symbol(&mut self) -> Option<&mut String> {
-        self.symbol.as_mut()
-    }
 }
 
 /// A sharp move of a price.

@@ -149,10 +149,8 @@ impl<'a> Checkpoint<'a> {
         .fetch_optional(tx)
         .fault_point("price::checkpoint::load")
         .await?;
-        stored.map_or_else(
-            || Ok(State::default()),
-            |bytes| serde_json::from_slice(&bytes).map_err(Failure::transient),
-        )
+        let Some(bytes) = stored else { return Ok(State::default()) };
+        serde_json::from_slice(&bytes).map_err(Failure::transient)
     }
 
     pub(super) async fn save(&self, tx: &mut PgConnection, state: &State) -> Result<(), sqlx::Error> {

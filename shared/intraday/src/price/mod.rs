@@ -25,6 +25,7 @@ use self::triggers::rows;
 use self::triggers::scan::{Scan, lead_out};
 use self::triggers::writes::{self, Written};
 use crate::config::{Config, Dataset, configured_name};
+use crate::explain::relevance::CLOSED_MAX;
 use crate::explain::{closes, events, notify};
 use crate::job_types::{EXPLAIN, PRICE, enqueue_all, price_identity};
 
@@ -141,7 +142,12 @@ impl Update<'_> {
         for batch in scan.plan(changes, newest) {
             let mut closes = closes::read(tx, name, &batch.symbols, &batch.minutes).await?;
             let halted = scan.without_lead_in(&batch, &closes);
-            for (symbol, last) in closes::last_before(tx, self.dataset, &halted, minutes[0]).await? {
+            let halted: Vec<_> = halted.iter().map(String::as_str).collect();
+            let (span, windows) =
+                (minutes[0] - CLOSED_MAX..minutes[0], closes::windows_searched(self.dataset));
+            for (symbol, last) in
+                closes::last_before(&mut *tx, name, &halted, span, Some(windows), true).await?
+            {
                 closes.entry(symbol).or_default().splice(..0, last);
             }
             scan.feed(batch, &closes);

@@ -53,7 +53,7 @@ async fn fetch_with(fetcher: &Fetcher, bucket: &str, prefix: &str) -> Fetched {
     let config = Config::load(BUNDLED).unwrap();
     let files = WantedFiles { kind: FileKind::Bars, since: chrono::DateTime::UNIX_EPOCH };
     let wanted = Wanted { files, until: chrono::Utc::now(), dataset: &config.datasets[0] };
-    fetcher.fetch_all(&[source], wanted, MOST).await.remove(0)
+    fetcher.fetch(&source, wanted, MOST).await
 }
 
 /// Counts the objects that a client reads.

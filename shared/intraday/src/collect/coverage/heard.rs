@@ -66,12 +66,11 @@ impl<'d> Heard<'d> {
                 ..Fetched::default()
             };
             let mut found = FoundBars::default();
-            let is_read =
-                read_each(std::slice::from_ref(source), vec![own], errors, |_, document, origin| {
-                    let file =
-                        parse(&document.bytes, origin, dataset, &source.shape, |start| kept.contains(&start));
-                    found.add(file, origin);
-                });
+            let is_read = read_each(source, own, errors, |document, origin| {
+                let file =
+                    parse(&document.bytes, origin, dataset, &source.shape, |start| kept.contains(&start));
+                found.add(file, origin);
+            });
             found.incomplete |= !is_read;
             if source.first_bar_lacks_volume() {
                 found.discard_lead_in(reply.ask.from);

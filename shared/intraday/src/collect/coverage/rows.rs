@@ -11,6 +11,7 @@ use sqlx::PgPool;
 use tailcar::fault::FaultPoint;
 
 use super::{Coverage, Minutes, Progress};
+use crate::collect::column;
 use crate::config::{Dataset, InputSource};
 
 /// A change to one row.
@@ -145,7 +146,7 @@ pub(super) async fn add_gaps(db: &PgPool, dataset: &str, changes: &[Change<'_>])
         &column(changes, |change| change.symbol) as &[&str],
         &column(changes, |change| change.source) as &[&str],
         &column(changes, |change| change.minutes.to_string()),
-&column(changes, |change| change.progress.final_until) as &[Option<DateTime<Utc>>],
+        &column(changes, |change| change.progress.final_until) as &[Option<DateTime<Utc>>],
     )
     .execute(db)
     .fault_point("coverage::add_gaps")
@@ -186,8 +187,4 @@ pub(super) async fn advance(db: &PgPool, dataset: &str, changes: &[Change<'_>]) 
     .fault_point("coverage::advance")
     .await?;
     Ok(())
-}
-
-fn column<'d, T>(changes: &[Change<'d>], value: impl Fn(&Change<'d>) -> T) -> Vec<T> {
-    changes.iter().map(value).collect()
 }

@@ -27,6 +27,10 @@ pub(in crate::collect) struct FoundItem {
 }
 
 impl FoundItem {
+    pub fn new(origin: &Origin, item: FeedItem) -> Self {
+        Self { origin: origin.clone(), item, is_followed: false }
+    }
+
     /// The document's name in the database.
     pub(super) fn feed(&self) -> String {
         format!("{}/{}", self.origin.source, self.origin.file)

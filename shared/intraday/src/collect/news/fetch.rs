@@ -52,23 +52,18 @@ impl<A: ObjectWriter> Run<'_, A> {
         let (mut errors, mut of_feeds) = (InputErrors::default(), InputErrors::default());
         let (mut is_unreadable, mut newest, mut refusal) = (false, None, None);
         let unread_pages = unread_pages(source, &fetched);
-        let is_read =
-            read_each(std::slice::from_ref(source), vec![fetched], &mut errors, |_, document, origin| {
-                let feed = feeds::read(&document.bytes, origin, source, dataset);
-                is_unreadable |= feed.unreadable;
-                if feed.is_refused && refusal.is_none() {
-                    refusal =
-                        feed.errors.kept.first().map(|error| printable(&format!("lacks headlines: {error}")));
-                }
-                newest =
-                    newest.max(feed.items.iter().map(|item| item.published_at.unwrap_or(now).min(now)).max());
-                of_feeds.append(feed.errors);
-                items.extend(feed.items.into_iter().map(|item| FoundItem {
-                    origin: origin.clone(),
-                    item,
-                    is_followed: false,
-                }));
-            });
+        let is_read = read_each(source, fetched, &mut errors, |document, origin| {
+            let feed = feeds::read(&document.bytes, origin, source, dataset);
+            is_unreadable |= feed.unreadable;
+            if feed.is_refused && refusal.is_none() {
+                refusal =
+                    feed.errors.kept.first().map(|error| printable(&format!("lacks headlines: {error}")));
+            }
+            newest =
+                newest.max(feed.items.iter().map(|item| item.published_at.unwrap_or(now).min(now)).max());
+            of_feeds.append(feed.errors);
+            items.extend(feed.items.into_iter().map(|item| FoundItem::new(origin, item)));
+        });
         errors.append(of_feeds);
         // One broken file among good ones is reported, but is no failure of its source.
         let failure = (!is_read || (is_unreadable && newest.is_none())).then(|| failure(source, &mut errors));

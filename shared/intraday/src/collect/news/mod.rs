@@ -48,7 +48,7 @@ impl<A: ObjectWriter> Run<'_, A> {
         let found = |mut item: FeedItem| {
             // Its sender's clock may be ahead, and no later run will see it.
             item.published_at = item.published_at.map(|at| at.min(self.clock));
-            FoundItem { origin: origin.clone(), item, is_followed: false }
+            FoundItem::new(&origin, item)
         };
         let items = feed.items.into_iter().map(found).collect();
         // What is sent is never older than what is stored.

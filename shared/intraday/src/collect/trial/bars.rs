@@ -13,12 +13,11 @@ use crate::instant;
 
 const SYMBOLS_SHOWN: usize = 20;
 
-pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>) {
+pub(super) fn examine(trial: &mut Trial, fetched: Fetched) {
     let (dataset, source, mut found) = (trial.dataset, trial.source, FoundBars::default());
-    let is_read =
-        read_each(std::slice::from_ref(source), fetched, &mut trial.errors, |_, document, origin| {
-            found.add(parse(&document.bytes, origin, dataset, &source.shape, |_| true), origin);
-        });
+    let is_read = read_each(source, fetched, &mut trial.errors, |document, origin| {
+        found.add(parse(&document.bytes, origin, dataset, &source.shape, |_| true), origin);
+    });
     if source.first_bar_lacks_volume() && found.bars.range(trial.hour.start..).next().is_some() {
         found.discard_lead_in(trial.hour.start);
     }

@@ -98,7 +98,7 @@ impl<'d> Trial<'d> {
         let until = if kind == FileKind::Bars { now - source.pace.delay } else { now };
         let (started, hour) = (Instant::now(), last_hour(dataset, until));
         let wanted = Wanted { files: WantedFiles { kind, since: hour.start }, until: hour.end, dataset };
-        let fetched = fetcher.fetch_all(std::slice::from_ref(source), wanted, source.timeout).await;
+        let fetched = fetcher.fetch(source, wanted, source.timeout).await;
         let mut trial = Self {
             dataset,
             source,

@@ -13,22 +13,13 @@ use crate::input::feeds::{self, FeedItem};
 use crate::input::sources::{Fetched, read_each};
 use crate::instant;
 
-pub(super) fn examine(trial: &mut Trial, fetched: Vec<Fetched>, now: DateTime<Utc>) {
+pub(super) fn examine(trial: &mut Trial, fetched: Fetched, now: DateTime<Utc>) {
     let (mut items, mut errors) = (Vec::new(), InputErrors::default());
-    let is_read = read_each(
-        std::slice::from_ref(trial.source),
-        fetched,
-        &mut trial.errors,
-        |source, document, origin| {
-            let feed = feeds::read(&document.bytes, origin, source, trial.dataset);
-            items.extend(feed.items.into_iter().map(|item| FoundItem {
-                origin: origin.clone(),
-                item,
-                is_followed: false,
-            }));
-            errors.append(feed.errors);
-        },
-    );
+    let is_read = read_each(trial.source, fetched, &mut trial.errors, |document, origin| {
+        let feed = feeds::read(&document.bytes, origin, trial.source, trial.dataset);
+        items.extend(feed.items.into_iter().map(|item| FoundItem::new(origin, item)));
+        errors.append(feed.errors);
+    });
     trial.has_failed |= !is_read;
     trial.errors.append(errors);
 

@@ -13,13 +13,15 @@ use crate::input::sources::Fetched;
 /// What follows "next" in the usual names of such a field.
 const ENDINGS: [&str; 7] = ["", "page", "pagetoken", "token", "cursor", "url", "link"];
 
-pub(super) fn examine(trial: &mut Trial, fetched: &[Fetched]) {
+pub(super) fn examine(trial: &mut Trial, fetched: &Fetched) {
     let source = trial.source;
     let Location::Http(request) = &source.location else { return };
     let Some(path) = &request.next_page else { return };
-    let documents = fetched.iter().flat_map(|fetched| &fetched.documents);
-    let mut documents =
-        documents.filter_map(|document| records::document(&document.bytes, &source.shape)).peekable();
+    let mut documents = fetched
+        .documents
+        .iter()
+        .filter_map(|document| records::document(&document.bytes, &source.shape))
+        .peekable();
     if documents.peek().is_none() {
         return;
     }

@@ -1,7 +1,7 @@
 //! What a backfill needs in order to add bars to a window that has had a job.
 
 use chrono::{DateTime, Utc};
-use sqlx::{PgConnection, PgPool};
+use sqlx::PgPool;
 use tailcar::fault::FaultPoint;
 
 use crate::job_types::{EXPLAIN, PRICE};
@@ -25,24 +25,4 @@ pub(super) async fn windows_in_use(db: &PgPool, dataset: &str) -> Result<Vec<Dat
     .fetch_all(db)
     .fault_point("collect::windows_in_use")
     .await
-}
-
-/// Tells the price job that the window's count of bars includes some that it ignores.
-pub(super) async fn mark(
-    tx: &mut PgConnection,
-    dataset: &str,
-    start: DateTime<Utc>,
-) -> Result<(), sqlx::Error> {
-    sqlx::query!(
-        r#"
-        -- collect::mark_backfilled
-        insert into backfilled_window (dataset, window_start) values ($1, $2) on conflict do nothing
-        "#,
-        dataset,
-        start,
-    )
-    .execute(tx)
-    .fault_point("collect::mark_backfilled")
-    .await?;
-    Ok(())
 }

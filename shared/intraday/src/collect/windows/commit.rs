@@ -10,7 +10,6 @@ use tailcar::fault::FaultPoint;
 use tailcar::window::{self, Correction, NewWindow, Opened, Seen};
 use tailcar::{NewJob, WindowRef, enqueue};
 
-use super::backfill;
 use super::decide::WindowOutcome;
 use crate::collect::plan::Purpose;
 use crate::collect::price_bar::{self, Changes};
@@ -152,9 +151,6 @@ impl<A: ObjectWriter> Run<'_, A> {
             },
         };
         content.changes.write(tx, dataset, content.start).await?;
-        if content.changes.written.iter().any(|bar| bar.from_backfill) {
-            backfill::mark(tx, dataset, content.start).await?;
-        }
         if let Some(generation) = self.generation_with_job(content, outcome) {
             let window = WindowRef { dataset: dataset.to_owned(), start: content.start, generation };
             enqueue(tx, &[self.price_job(window)]).await?;

@@ -21,12 +21,8 @@ const NAMED_MAX: usize = 20;
 /// How long a gap is normal. Longer than it takes to learn that nothing was traded.
 const OVERDUE: TimeDelta = TimeDelta::minutes(10);
 
-/// What a fetch has shown about its source.
-struct Asked<'r> {
-    source: &'r InputSource,
-    newest: Option<DateTime<Utc>>,
-    failure: Option<String>,
-}
+/// A source that was asked, its newest bar, and why it failed.
+type Asked<'r> = (&'r InputSource, Option<DateTime<Utc>>, Option<String>);
 
 impl<'r, A: ObjectWriter> Run<'r, A> {
     /// What each source returned, in their order.
@@ -55,7 +51,7 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
             self.report.bars_incomplete |= heard.has_failed;
             self.report.errors.append(errors);
             if was_asked {
-                asked.push(Asked { source, newest: heard.newest_bar().map(|start| now.min(start)), failure });
+                asked.push((source, heard.newest_bar().map(|start| now.min(start)), failure));
             }
             all.push(heard);
         }
@@ -84,7 +80,7 @@ impl<'r, A: ObjectWriter> Run<'r, A> {
             Purpose::Replay if is_newest => &mut Statuses::read(db, &dataset.name).await?,
             _ => return Ok(()),
         };
-        for Asked { source, newest, failure } in asked {
+        for (source, newest, failure) in asked {
             let newest_at = statuses.newest(source, newest).unwrap_or(first);
             let status = Status {
                 source: source.name.clone(),

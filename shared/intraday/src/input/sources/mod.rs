@@ -60,7 +60,7 @@ impl Fetcher {
         join_all(sources.iter().map(|source| self.fetch(source, wanted, most))).await
     }
 
-    async fn fetch(&self, source: &InputSource, wanted: Wanted<'_>, most: Duration) -> Fetched {
+    pub async fn fetch(&self, source: &InputSource, wanted: Wanted<'_>, most: Duration) -> Fetched {
         let instruments: Vec<usize> = (0..wanted.dataset.instruments.len()).collect();
         let asks = Ask::in_batches(source, &instruments, wanted.files.since..wanted.until);
         self.ask(source, wanted.dataset, wanted.files, asks, most).await
@@ -101,36 +101,32 @@ impl Fetcher {
     }
 }
 
-/// Calls `read` with each document that was `fetched` from `sources`, and frees it before the next one. Returns
-/// whether the sources are complete.
+/// Calls `read` with each document that was `fetched` from `source`, and frees it before the next one. Returns
+/// whether the source is complete.
 ///
 /// A document that makes its parser panic is reported, and the others are still read.
 pub fn read_each(
-    sources: &[InputSource],
-    fetched: Vec<Fetched>,
+    source: &InputSource,
+    fetched: Fetched,
     errors: &mut InputErrors,
-    mut read: impl FnMut(&InputSource, &Document, &Origin),
+    mut read: impl FnMut(&Document, &Origin),
 ) -> bool {
-    let mut is_complete = true;
-    for (source, fetched) in sources.iter().zip(fetched) {
-        is_complete &= !fetched.incomplete;
-        errors.append(fetched.errors);
-        for mut document in fetched.documents {
-            let origin =
-                Origin { secrets: fetched.secrets.clone(), ..Origin::new(&source.name, &document.name) };
-            document.bytes = match unpacked(document.bytes, source.max_bytes) {
-                Ok(bytes) => bytes,
-                Err(message) => {
-                    is_complete = false;
-                    errors.push(origin.left_out(None, None, message));
-                    continue;
-                }
-            };
-            if catch_unwind(AssertUnwindSafe(|| read(source, &document, &origin))).is_err() {
+    let mut is_complete = !fetched.incomplete;
+    errors.append(fetched.errors);
+    for mut document in fetched.documents {
+        let origin = Origin { secrets: fetched.secrets.clone(), ..Origin::new(&source.name, &document.name) };
+        document.bytes = match unpacked(document.bytes, source.max_bytes) {
+            Ok(bytes) => bytes,
+            Err(message) => {
                 is_complete = false;
-                let message = "caused a parser panic, which is a bug: please report it with this file";
                 errors.push(origin.left_out(None, None, message));
+                continue;
             }
+        };
+        if catch_unwind(AssertUnwindSafe(|| read(&document, &origin))).is_err() {
+            is_complete = false;
+            let message = "caused a parser panic, which is a bug: please report it with this file";
+            errors.push(origin.left_out(None, None, message));
         }
     }
     is_complete

@@ -373,12 +373,12 @@ async fn link_that_leads_nowhere_makes_the_source_incomplete() {
 
 #[test]
 fn document_that_makes_its_reader_panic_affects_no_other() {
-    let sources = [source(Location::Folder("news".into()))];
+    let source = source(Location::Folder("news".into()));
     let document = |name: &str| Document { name: name.to_owned(), bytes: Vec::new() };
     let fetched = Fetched { documents: vec![document("a"), document("b")], ..Fetched::default() };
     let (mut errors, mut read) = (InputErrors::default(), Vec::new());
 
-    let is_complete = read_each(&sources, vec![fetched], &mut errors, |_, document, _| {
+    let is_complete = read_each(&source, fetched, &mut errors, |document, _| {
         assert_ne!(document.name, "a");
         read.push(document.name.clone());
     });

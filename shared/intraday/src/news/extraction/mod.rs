@@ -20,7 +20,7 @@ mod words;
 pub use crate::config::EventKind;
 
 /// What one segment says about one symbol.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// Which segment, counted from 0.
     pub segment: usize,

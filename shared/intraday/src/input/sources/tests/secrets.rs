@@ -30,8 +30,8 @@ async fn read(declaration: &str) -> (Vec<FeedItem>, String) {
     let source = InputSource { shape: Shape::default(), ..declared(declaration) };
     let fetched = fetcher().fetch(&source, wanted(FileKind::News), MOST).await;
     let (mut items, mut shown, mut errors) = (Vec::new(), String::new(), InputErrors::default());
-    read_each(&[source], vec![fetched], &mut errors, |source, document, origin| {
-        let feed = feeds::read(&document.bytes, origin, source, &crate::fixture::IN_UTC);
+    read_each(&source, fetched, &mut errors, |document, origin| {
+        let feed = feeds::read(&document.bytes, origin, &source, &crate::fixture::IN_UTC);
         shown = format!("{shown}{} {feed:?}", origin.file);
         items.extend(feed.items);
     });
