@@ -12,8 +12,8 @@ const FACTORS: [u8; 16] = [2, 3, 4, 5, 6, 7, 8, 10, 12, 15, 20, 25, 30, 40, 50, 
 /// A 3:2 split, less an ordinary overnight move.
 const CHANGE_MIN: Decimal = tenths(3);
 
-/// Leaves a possible split no cause but one of the `reports`, the items that the rules took for reports of the move. With
-/// such a cause it is no split.
+/// Leaves a possible split no peers, and no cause but one of the `reports`, the items that the rules took for reports of the
+/// move. With such a cause it is no split.
 pub(super) fn weigh(TriggerEvidence { prices, news, .. }: &mut TriggerEvidence, reports: &[String]) {
     if prices.likely_split.is_none() {
         return;
@@ -23,6 +23,7 @@ pub(super) fn weigh(TriggerEvidence { prices, news, .. }: &mut TriggerEvidence, 
     }
     news.sort_by_key(|news| news.role);
     prices.likely_split.take_if(|_| news.iter().any(|news| news.role == Role::Cause));
+    prices.peers.retain(|_| prices.likely_split.is_none());
 }
 
 pub(super) fn reports(news: &[News]) -> Vec<String> {

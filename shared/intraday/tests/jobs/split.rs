@@ -68,3 +68,14 @@ async fn fall_that_doubles_during_the_session_is_no_split(db: PgPool) {
     let splits = "select evidence -> 0 -> 'likely_split' from explanation where rule = 'PREVIOUS_CLOSE'";
     assert_eq!(pipeline.rows(splits).await, [serde_json::Value::Null, serde_json::Value::Null]);
 }
+
+#[testkit::test(Market)]
+async fn possible_split_has_not_moved_together_with_a_share_that_fell(db: PgPool) {
+    let pipeline = Pipeline::shipped(db);
+    for (minute, split, fallen) in [(-1_050, "100", "100"), (0, "66.7", "80"), (1, "66.7", "80")] {
+        pipeline.collect(minute, &[("AAPL", split), ("MSFT", fallen)]).await;
+    }
+    pipeline.settle().await;
+    let together = "select to_jsonb(symbol) from explanation where body like '%moved together%'";
+    assert_eq!(pipeline.rows(together).await, ["MSFT"]);
+}

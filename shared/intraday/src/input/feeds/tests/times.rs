@@ -50,15 +50,15 @@ fn midnight_is_an_unknown_time_however_it_is_written() {
 }
 
 #[test]
-fn californias_midnight_is_unknown_only_for_google_news() {
-    let dataset = dataset("America/New_York");
-    for (date, link, expected) in [
-        ("Thu, 03 Apr 2025 07:00:00 GMT", GOOGLE, "unknown"),
-        ("Fri, 03 Jan 2025 08:00:00 GMT", GOOGLE, "unknown"),
-        ("Thu, 03 Apr 2025 08:00:00 GMT", GOOGLE, "08:00"),
-        ("Thu, 03 Apr 2025 07:00:00 GMT", WIRE, "07:00"),
+fn californias_midnight_is_unknown_outside_the_session_and_always_for_google_news() {
+    for (zone, date, link, expected) in [
+        ("America/New_York", "Thu, 03 Apr 2025 07:00:00 GMT", GOOGLE, "unknown"),
+        ("America/New_York", "Fri, 03 Jan 2025 08:00:00 GMT", WIRE, "unknown"),
+        ("America/New_York", "Thu, 03 Apr 2025 08:00:00 GMT", GOOGLE, "08:00"),
+        ("Asia/Dubai", "Thu, 03 Apr 2025 07:00:00 GMT", GOOGLE, "unknown"),
+        ("Asia/Dubai", "Thu, 03 Apr 2025 07:00:00 GMT", WIRE, "07:00"),
     ] {
-        assert_eq!(times(&dataset, &feed(date, link)), [expected], "{date} {link}");
+        assert_eq!(times(&dataset(zone), &feed(date, link)), [expected], "{zone} {date} {link}");
     }
 }
 
