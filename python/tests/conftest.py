@@ -11,6 +11,7 @@ import psutil
 import psycopg
 import pytest
 from django.db import connection
+from hosts import Host
 from subject import DRIVERS, Outbox
 from task_hosts import Tasks
 
@@ -89,6 +90,12 @@ def start(outbox, tmp_path):
             os.killpg(run.pid, signal.SIGKILL)
         run.wait()
     print((tmp_path / "log").read_text(errors="replace")[-5000:])
+
+
+@pytest.fixture
+def host(request, outbox, start, tmp_path):
+    """A test names the host through `parametrize(…, indirect=True)`."""
+    return Host(request.param, outbox, start, tmp_path)
 
 
 @pytest.fixture(params=["worker", "lambda"])

@@ -3,14 +3,30 @@
 import pickle
 from datetime import datetime, timedelta, timezone
 from importlib import import_module
+from unittest.mock import patch
 
 import django
 import tailcar
+from django.core.exceptions import ImproperlyConfigured
 from django.db import connection
 from django.test import TestCase
 from shop.models import Order
-from tailcar.django.tasks import cancel, cancel_parts, current_job, enqueue_after, options, part, reschedule, status
-from tailcar.django.testing import queued, redrive, run, run_queued, run_retries
+from tailcar.django import Django
+from tailcar.django.tasks import (
+    add_tasks,
+    cancel,
+    cancel_parts,
+    current_job,
+    death,
+    enqueue_after,
+    list_parts,
+    options,
+    part,
+    reschedule,
+    signal,
+    status,
+)
+from tailcar.django.testing import queued, redrive, run, run_queued, run_retries, time_out
 
 FRAMEWORK = "django.tasks" if django.VERSION >= (6, 0) else "django_tasks"
 task, signals, exceptions = (
@@ -56,6 +72,29 @@ def count_orders():
 @options(atomic=True)
 def split():
     tailcar.add_parts(connection, current_job().parent_id, [part(pages, [1])])
+
+
+APPROVAL, ASKED_AT = tailcar.Signal("approval", bool), datetime(2030, 1, 1, tzinfo=timezone.utc)
+calls = []
+
+
+@task
+@options(atomic=True)
+def withdraw(name):
+    calls.append("withdraw")
+    Order.objects.create(email=f"{name} {death().reason} {death().checkpoint.year}")
+
+
+@task
+@options(atomic=True, checkpoint=datetime, undo=withdraw)
+def request(name):
+    calls.append("request")
+    if not (job := current_job()).checkpoint:
+        Order.objects.create(email=name)
+        return tailcar.Continue(ASKED_AT, wait_for=APPROVAL, timeout=timedelta(days=3))
+    if job.signal(APPROVAL) is False:
+        raise tailcar.Permanent("DECLINED")
+    return [job.signal(APPROVAL), job.has_timed_out(APPROVAL)]
 
 
 class Results(TestCase):
@@ -167,6 +206,21 @@ class StepsAndParts(TestCase):
 
         self.assertEqual((cancel_parts(result.id), run_queued()[0].result), (1, [0, 0, 1]))
 
+    def test_other_parts_conflict_with_the_key_and_the_first_are_listed(self):
+        first = enqueue_after(count_orders, parts=[part(pages, [1], key="a"), part(evaluate, ["1 / 0"], size=0)], key="import")
+        with self.assertRaisesMessage(tailcar.Conflict, "other parts"):
+            enqueue_after(count_orders, parts=[part(pages, [2])], key="import")
+        run_queued()
+
+        done, dead = sorted(list_parts(first.id), key=lambda each: each.key is None)
+        self.assertEqual((done.key, done.result, dead.state, "ZeroDivisionError" in dead.error), ("a", {"pages": 1}, "dead", True))
+        self.assertEqual((len(list_parts(first.id, page_size=1)), list_parts("other")), (1, []))
+
+    def test_nested_parent_counts_dead_parts_like_its_own_parent(self):
+        inner = part(count_orders, parts=[part(evaluate, ["1 / 0"])])
+
+        self.assertEqual(run(count_orders, parts=[inner], dead_parts="count").state, "succeeded")
+
     def test_part_with_wrong_arguments_is_refused(self):
         self.assertRaises(tailcar.PayloadError, part, pages, [])
 
@@ -189,3 +243,43 @@ class StepsAndParts(TestCase):
         self.assertEqual(enqueue_after(count_orders, parts=[], key="import", ignore_conflict=True).id, first.id)
         self.assertEqual([reschedule(each, datetime(2000, 1, 1)) for each in (first.id, "other")], ["rescheduled", "unknown"])
         self.assertEqual([outcome.state for outcome in run_queued()], ["succeeded"])
+
+
+class SignalsAndUndo(TestCase):
+    def test_task_waits_for_its_signal_or_its_timeout(self):
+        answered, ignored = request.enqueue("a"), run(request, ["b"], key="b")
+        self.assertEqual([ignored.state, *(each.state for each in run_queued())], ["waiting", "waiting"])
+
+        self.assertEqual(
+            [signal(each, APPROVAL, True) for each in (answered.id, answered.id, "other")], ["sent", "known", "unknown"]
+        )
+        time_out(ignored.id[:32])
+
+        self.assertCountEqual([each.result for each in run_queued()], [[True, False], [None, True]])
+        self.assertEqual(signal(ignored.id, APPROVAL, True), "too_late")
+
+    def test_undo_task_reads_the_checkpoint_and_writes_once_despite_crashes(self):
+        calls.clear()
+        signal(request.enqueue("a").id, APPROVAL, False)
+
+        self.assertEqual([each.state for each in run_queued(crashes=True)], ["dead", "succeeded"])
+
+        self.assertEqual((redrive(), calls), ([], 3 * ["request"] + 2 * ["withdraw"]))
+        self.assertCountEqual(Order.objects.values_list("email", flat=True), ["a", "a DECLINED 2030"])
+
+    def test_cancelled_task_is_undone_and_cannot_be_restored(self):
+        cancel((outcome := run(request, ["a"])).id)
+        run_queued()
+
+        self.assertEqual((Order.objects.latest("id").email, reschedule(outcome.id, ASKED_AT)), ("a CANCELLED 2030", "too_late"))
+
+    def test_undo_task_that_can_take_none_of_the_calls_is_refused(self):
+        with patch.dict(request.func._tailcar_options, undo=evaluate.module_path):
+            add_tasks(tailcar.Pipeline(Django()))
+        with patch.dict(request.func._tailcar_options, undo=flaky.module_path):
+            add_tasks(tailcar.Pipeline(Django()))
+        with (
+            patch.dict(request.func._tailcar_options, undo=split.module_path),
+            self.assertRaisesRegex(ImproperlyConfigured, "split gets the arguments of .*request"),
+        ):
+            add_tasks(tailcar.Pipeline(Django()))

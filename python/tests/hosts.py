@@ -11,16 +11,22 @@ DUE = """update tailcar_outbox.outbox set next_attempt_at = now()
 FAILURES = "select array(select split_part(error, e'\\n', 1) from tailcar_outbox.job_failure order by 1)"
 
 # Stands for the relay, SQS and Lambda's runtime. All destinations' consumers share the process, and each gets whole batches.
+# It exits once no job is due, unless STAYS is set.
 LAMBDA = """
-import functools, itertools, logging, os, runpy, types, psycopg
+import functools, itertools, logging, os, runpy, time, types, psycopg
 logging.basicConfig(level="INFO")
 consumer = functools.cache(lambda name: os.environ.update(TAILCAR_FUNCTION=name) or runpy.run_module("tailcar.function")["handler"])
 db = psycopg.connect(os.environ["DATABASE_URL"], autocommit=True)
 due = "update tailcar_outbox.outbox set next_attempt_at = now() where status = 'RETRY'"
 send = "update tailcar_outbox.outbox set sent_at = now(), send_at = null where sent_at is null and not is_parked"
+send += " and (status <> 'SLEEPING' or send_at <= now())"
 body = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)"
 release = "select tailcar_outbox.tailcar_admit(destination) from tailcar_outbox.job_waiting"
-while rows := db.execute(f"{due}; {release}") and sorted(db.execute(f"{send} returning destination, sequence, job_id, {body}")):
+release += "; select tailcar_outbox.tailcar_admit(destination) from tailcar_outbox.job_part_note where is_signal"
+release += "; select tailcar_outbox.tailcar_admit(destination) from tailcar_outbox.outbox where is_parked group by destination"
+read = lambda: db.execute(f"{due}; {release}") and sorted(db.execute(f"{send} returning destination, sequence, job_id, {body}"))
+while (rows := read()) or os.environ.get("STAYS"):
+    time.sleep(0 if rows else 0.02)
     for destination, batch in itertools.groupby(rows, lambda row: row[0]):
         records = [{"messageId": job_id, "body": body} for _, _, job_id, body in batch]
         consumer(f"{destination}-consumer")({"Records": records}, types.SimpleNamespace(get_remaining_time_in_millis=lambda: 90000))

@@ -58,6 +58,26 @@ class Import(TestCase):
         result_id = start_import(["a", "b"])
         assert (run_queued()[-1].result, show_progress(result_id), Contact.objects.count()) == (2, (2, 2), 10)
 """
+SIGNALS = """
+from datetime import timedelta
+from django.test import TestCase
+from shop.tasks import task
+from tailcar.django.tasks import cancel
+from tailcar.django.testing import run_queued
+
+calls = []
+ask_manager, conclude, void_any_charge = (lambda *given, name=name: calls.append((name, *given)) for name in ("ask", "end", "void"))
+
+{guide}
+
+class Approval(TestCase):
+    def test_it(self):
+        approved, cancelled = fulfil.enqueue(1), fulfil.enqueue(2)
+        run_queued()
+        assert (answer(approved.id, True), cancel(cancelled.id), answer(cancelled.id, True)) == ("sent", "cancelled", "too_late")
+        run_queued()
+        assert calls == [("ask", 1), ("ask", 2), ("end", 1, True), ("void", 2)], calls
+"""
 REPORT = "select tailcar_outbox.tailcar_enqueue_job('shop.views.report', '{}', destination => 'default')"
 EMAILS = "select array(select email from shop_order order by id)"
 # As GeoDjango's backend does, it extends that for PostgreSQL. The real one needs GDAL.
@@ -102,10 +122,10 @@ def test_tasks_are_listed_and_run_inside_a_test_case(manage):
     assert "Ran 23 tests" in manage("test", "shop")
 
 
-def test_tasks_have_results_steps_and_parts(manage, tmp_path):
+def test_tasks_have_results_steps_parts_signals_and_undo_jobs(manage, tmp_path):
     shutil.copy(HERE / "django_result_cases.py", tmp_path / "shop/test_results.py")
 
-    assert "Ran 14 tests" in manage("test", "shop.test_results")
+    assert "Ran 20 tests" in manage("test", "shop.test_results")
 
 
 def test_result_of_a_task_that_only_the_urls_import_is_found_by_a_command(manage, tmp_path):
@@ -124,6 +144,13 @@ def test_tasks_of_the_guide_to_long_work_import_each_contact(manage, tmp_path):
     (tmp_path / "shop/test_long.py").write_text(LONG_WORK.format(guide=guide))
 
     assert "Ran 1 test" in manage("test", "shop.test_long")
+
+
+def test_tasks_of_the_guide_to_signals_wait_and_are_undone(manage, tmp_path):
+    [guide] = [code for _, code in manual.blocks("jobs/signals.md") if "django" in code]
+    (tmp_path / "shop/test_signals.py").write_text(SIGNALS.format(guide=guide))
+
+    assert "Ran 1 test" in manage("test", "shop.test_signals")
 
 
 def test_migrate_installs_as_the_assumed_role_and_later_applies_what_is_missing(manage, outbox, tmp_path):

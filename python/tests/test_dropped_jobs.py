@@ -41,6 +41,8 @@ def run(db, steps):
         "cancel": lambda: WORK.cancel(db, "known"),
         "cancel_unknown": lambda: WORK.cancel(db, "unknown"),
         "reschedule": lambda: WORK.reschedule(db, "known", datetime(2100, 1, 1, tzinfo=timezone.utc)),
+        "signal": lambda: WORK.signal(db, "known", tailcar.Signal("paid", bool), True),
+        "signal_unknown": lambda: WORK.signal(db, "unknown", tailcar.Signal("paid", bool), True),
         "schedule": lambda: WORK.schedule(db, Work(), key="new", cron="0 9 * * *"),
         "same_schedule": lambda: WORK.schedule(db, Work(), key="known", cron="0 9 * * *"),
         "bad_schedule": bad_schedule,
@@ -59,7 +61,7 @@ def run(db, steps):
 
 
 DROPS = [
-    *("enqueue", "enqueue_all", "publish", "cancel", "reschedule", "schedule", "unschedule"),
+    *("enqueue", "enqueue_all", "publish", "cancel", "reschedule", "signal", "schedule", "unschedule"),
     "insert commit read enqueue",
     "insert commit enqueue add",
     "insert commit read enqueue insert enqueue",
@@ -71,6 +73,7 @@ DROPS = [
 ]
 CORRECT = [
     *("read", "repeat", "lock repeat", "cancel_unknown", "same_schedule", "bad_schedule", "get_schedule"),
+    *("signal_unknown", "signal commit signal"),
     "enqueue insert commit read",
     "enqueue rollback read",
     "savepoint enqueue undo lock",

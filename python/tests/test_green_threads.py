@@ -11,7 +11,7 @@ from http.server import ThreadingHTTPServer
 import pytest
 import tailcar
 from drivers import Work
-from hosts import HOSTS, Host
+from hosts import HOSTS
 from subject import until
 from task_hosts import Call
 from test_wake import Sqs
@@ -62,11 +62,6 @@ ASYNC = """
 async def awaits(job):
     await asyncio.sleep(0.05)
 """
-
-
-@pytest.fixture
-def host(request, outbox, start, tmp_path):
-    return Host(request.param, outbox, start, tmp_path)
 
 
 def add(outbox, name, key=None):

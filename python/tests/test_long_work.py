@@ -1,12 +1,12 @@
 """The guarantees of results, steps and parts, in real processes of each host that are killed, frozen and shut down."""
 
 import signal
+import time
 from contextlib import suppress
 
 import psutil
 import pytest
 import tailcar
-from hosts import Host
 from subject import Work, until
 
 IMPORT = tailcar.JobType("import", Work, destination="work", result=str, checkpoint=int)
@@ -54,16 +54,32 @@ async def render(job):
         assert await tailcar.stop_signal().wait_async(60)
     return tailcar.Continue(job.step + 1) if job.step < 4 else f"attempt {job.attempt}"
 """
+# A page adds two more without end, unless its name is "bad". Its parent reports what it can see of its parts.
+CRAWL = """
+import tailcar
+from drivers import Work
+
+pipeline = tailcar.Pipeline()
+page, site = (tailcar.JobType(name, Work, destination="work", result=str) for name in ("page", "parent"))
+
+@pipeline.transaction(page)
+def fetch(job, db):
+    if job.payload.name == "bad":
+        raise tailcar.Permanent("GONE", "the page has moved")
+    db.execute("insert into effect (job_id) values (%s)", [job.id])
+    tailcar.add_parts(db, job.parent_id, [page.job(Work())] * (0 if job.payload.name else 2))
+    return str(job.group)
+
+@pipeline.transaction(site)
+def report(job, db):
+    return ", ".join(sorted(f"{each.key} {each.state} {each.result}" for each in site.list_parts(db, id=job.id)))
+"""
+PAGE = tailcar.JobType("page", Work, destination="work", result=str)
 HOLDS_ROWS = "select exists (select from pg_locks where relation = 'effect'::regclass and database = %s)"
 REDELIVER = "update tailcar_outbox.outbox set sent_at = null where not is_taken"
 
 in_both_hosts = pytest.mark.parametrize("host", ["worker", "lambda"], indirect=True)
 at_both_levels = pytest.mark.parametrize("isolation", ["read committed", "repeatable read"])
-
-
-@pytest.fixture
-def host(request, outbox, start, tmp_path):
-    return Host(request.param, outbox, start, tmp_path)
 
 
 @pytest.fixture
@@ -187,6 +203,44 @@ def test_step_commits_after_a_shutdown_signal_and_the_next_release_goes_on(outbo
     host.run(WITHOUT_TRANSACTION)
 
     assert (IMPORT.status(outbox.db, "a").result, (tmp_path / "pages").read_text().split()) == ("attempt 1", PAGES)
+
+
+@pytest.mark.slow
+@in_both_hosts
+def test_parent_lists_its_parts_which_have_run_in_its_group_or_their_own(outbox, host):
+    parts = [PAGE.job(Work("leaf"), key="a"), PAGE.job(Work("leaf"), key="b", group="own"), PAGE.job(Work("bad"), key="c")]
+    PARENT.enqueue(outbox.db, Work(), key="site", group="acme", parts=parts, dead_parts="count")
+
+    host.run(CRAWL)
+
+    assert PARENT.status(outbox.db, "site").result == "a succeeded acme, b succeeded own, c dead None"
+
+
+@pytest.mark.slow
+@in_both_hosts
+def test_crawl_whose_parts_keep_adding_parts_is_cancelled_and_writes_no_more_rows(outbox, host):
+    PARENT.enqueue(outbox.db, Work(), key="site", parts=[PAGE.job(Work()) for _ in range(20)])
+    host.start(CRAWL, processes=2)
+    until(lambda: len(outbox.rows()) > 20)
+
+    outbox.db.execute("set statement_timeout = '10 s'")
+    assert PARENT.cancel(outbox.db, "site") == "cancelled"
+    rows = outbox.rows()
+    time.sleep(0.3)
+
+    assert (outbox.rows(), outbox.value("select count(*) from tailcar_outbox.outbox")) == (rows, 0)
+
+
+@pytest.mark.slow
+@in_both_hosts
+def test_status_of_the_top_has_the_error_of_a_nested_dead_part(outbox, host):
+    PARENT.enqueue(outbox.db, Work(), key="top", parts=[PARENT.job(Work(), parts=[PAGE.job(Work("bad"), key="bad")])])
+
+    host.start(CRAWL)
+
+    until(lambda: PAGE.state(outbox.db, "bad") == "dead")
+    status = PARENT.status(outbox.db, "top")
+    assert status.state == "waiting" and "is dead of GONE: the page has moved" in status.error
 
 
 def test_value_of_a_django_task_is_stored_with_its_completion(outbox, tasks):

@@ -142,14 +142,64 @@ def test_parent_still_runs_if_only_its_parts_are_cancelled(outbox, service):
     assert ([each.result for each in service.kit.run_queued()], PARENT.cancel_parts(outbox.db, "p")) == ([Parts(3, 1, 0, 2)], None)
 
 
-def test_repeat_of_a_parent_writes_no_parts(service):
-    assert (service.start("a").is_new, service.start("a", "b").is_new, service.status().parts.total) == (True, False, 1)
+def test_repeat_of_a_parent_writes_no_parts_and_conflicts_if_it_has_others(service):
+    first = service.start("a", "b")
+
+    with pytest.raises(tailcar.Conflict, match="exists with other parts"):
+        service.start("a", "c")
+
+    repeats = [service.start("b", "a"), service.start("c", ignore_conflict=True)]
+    assert (repeats, service.status().parts.total) == (2 * [tailcar.Enqueued(first.id, is_new=False)], 2)
+
+
+def test_key_covers_more_parts_than_fit_into_one_statement(outbox, service, monkeypatch):
+    monkeypatch.setattr("tailcar._enqueuing.request.SLICE_JOBS_MAX", 2)
+
+    with outbox.db.transaction():
+        service.start(*"abcde")
+        assert not service.start(*"edcba").is_new
+        with pytest.raises(tailcar.Conflict, match="other parts"):
+            service.start(*"abcdf")
+
+
+@pytest.mark.parametrize(("inner", "state"), [({}, "succeeded"), ({"dead_parts": "hold"}, "waiting")])
+def test_nested_parent_counts_dead_parts_like_its_own_parent_unless_it_says_hold(service, inner, state):
+    nested = PARENT.job(Work("inner"), parts=parts("bad"), **inner)
+
+    assert service.kit.run(PARENT, Work("outer"), parts=[nested], dead_parts="count").state == state
+
+
+def test_part_of_size_zero_adds_nothing_to_the_progress(outbox, service):
+    PARENT.enqueue(outbox.db, Work(), key="p", parts=[PART.job(Work(), size=0), *parts("bad")])
+
+    service.kit.run_queued()
+
+    assert (service.status().progress, service.status().parts) == ((0, 10), Parts(2, 1, 1, 0))
+
+
+def test_pages_list_each_part_once_with_its_state_error_and_result(outbox, service):
+    inner = PARENT.job(Work(), key="inner", parts=parts("nested"))
+    PARENT.enqueue(outbox.db, Work(), key="p", parts=[inner, *parts("a", "bad", "snoozes")])
+    service.kit.run_queued()
+
+    first = PARENT.list_parts(outbox.db, "p", page_size=3)
+    second = PARENT.list_parts(outbox.db, "p", after=first[-1].id, page_size=3)
+
+    assert (len(first), len(second), PARENT.list_parts(outbox.db, "p", after=second[-1].id)) == (3, 1, [])
+    assert {each.key: (each.job_type, each.state, each.dead_reason, each.result) for each in first + second} == {
+        "inner": ("parent", "succeeded", None, {"total": 1, "succeeded": 1, "dead": 0, "cancelled": 0}),
+        "a": ("part", "succeeded", None, None),
+        "bad": ("part", "dead", "BAD_ROW", None),
+        "snoozes": ("part", "retrying", None, None),
+    }
+    assert "in _part" in next(each.error for each in first + second if each.key == "bad")
+    assert PARENT.list_parts(outbox.db, "unknown") == []
 
 
 def test_key_of_an_ordinary_job_conflicts_with_a_parent(outbox, service):
     PARENT.enqueue(outbox.db, Work("parent"), key="p")
 
-    with pytest.raises(tailcar.Conflict, match="exists without parts"):
+    with pytest.raises(tailcar.Conflict, match="exists with other parts, or with none"):
         service.start("a")
 
 
@@ -190,12 +240,11 @@ def test_handler_whose_parts_are_refused_is_not_retried(outbox):
 
 
 @pytest.mark.parametrize(("autocommit", "statements"), [(False, 3), (True, 1)])
-def test_many_parts_take_several_statements_only_within_a_transaction(outbox, service, monkeypatch, autocommit, statements):
+def test_many_parts_without_a_key_take_several_statements_in_a_transaction(outbox, service, monkeypatch, autocommit, statements):
     monkeypatch.setattr("tailcar._enqueuing.request.SLICE_JOBS_MAX", 3)
 
     with psycopg.connect(outbox.url, autocommit=autocommit) as db:
-        for _ in range(2):
-            PARENT.enqueue(db, Work("parent"), key="p", parts=(PART.job(Work(name)) for name in "abcdefg"))
+        PARENT.enqueue(db, Work("parent"), parts=(PART.job(Work(name)) for name in "abcdefg"))
 
     assert outbox.value("select count(distinct cmin::text) from tailcar_outbox.job where job_type = 'part'") == statements
     service.kit.run_queued()
@@ -209,6 +258,7 @@ def test_each_call_has_an_async_twin(outbox, service):
             parent = await PARENT.enqueue_async(session, Work(), key="p", parts=parts("a"))
             [known, added] = await tailcar.add_parts_async(session, parent.id, parts("a", "b"))
             assert (known.is_new, added.is_new, await PARENT.cancel_parts_async(session, "p")) == (False, True, 2)
+            assert {each.key for each in await PARENT.list_parts_async(session, "p")} == {"a", "b"}
             return await PARENT.status_async(session, "p")
 
     assert asyncio.run(use()).parts == Parts(2, 0, 0, 2)

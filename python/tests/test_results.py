@@ -101,9 +101,10 @@ def test_longest_result_is_stored(outbox):
         (float, float("nan"), "the result"),
         (int, "s3cr3t", "of type str, cannot be stored as int"),
         (Totals, None, "Totals"),
+        (str, None, "does not match str"),
         (Any, {1: 2}, "different value"),
     ],
-    ids=["long", "nul", "surrogate", "nan", "other type", "none", "changed"],
+    ids=["long", "nul", "surrogate", "nan", "other type", "none", "no string", "changed"],
 )
 def test_result_that_cannot_be_stored_kills_its_job_and_undoes_its_rows(outbox, driver, declared, value, words):
     job_type, pipeline = returning(declared, value, driver)

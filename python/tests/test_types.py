@@ -74,6 +74,15 @@ def other_checkpoint(job: tailcar.Job[Mail]) -> tailcar.Continue[str]:
 def undeclared_checkpoint(job: tailcar.Job[Mail]) -> tailcar.Continue[int]:
     return tailcar.Continue(1)
 
+approval = tailcar.Signal("approval", bool)
+pipeline.undo(count, annotated)
+
+def answer(session: Session, job: tailcar.Job[Mail]) -> bool | None:
+    count.signal(session, "key", approval, True)
+    count.signal(session, "key", approval.with_suffix(1), "yes")  # type: ignore[misc]
+    wrong: str | None = job.signal(approval)  # type: ignore[assignment]
+    return job.signal(approval)
+
 def result(session: Session) -> str | None:
     status = count.status(session, "key")
     wrong: int | None = status.result if status else None  # type: ignore[assignment]

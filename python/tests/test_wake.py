@@ -62,13 +62,15 @@ def test_each_write_and_no_read_wakes_before_the_commit(outbox, sqs, transaction
     with transaction(outbox.url) as call:
         call(WORK.enqueue, Work(), key="a")
         call(WORK.reschedule, "a", TOMORROW)
+        call(WORK.signal, "a", tailcar.Signal("paid", bool), True)
+        call(WORK.list_parts, "a")
         call(WORK.cancel, "a")
         call(WORK.state, "a")
         call(tailcar.publish, "others", "paid")
         with pytest.raises(tailcar.Conflict):
             call(tailcar.enqueue_all, [WORK.job(Work("other"), key="a"), WORK.job(Work())])
 
-        assert [each["QueueUrl"] for each in sqs.calls] == [os.environ["TAILCAR_WAKE_URL"]] * 5
+        assert [each["QueueUrl"] for each in sqs.calls] == [os.environ["TAILCAR_WAKE_URL"]] * 6
     assert "/eu-north-1/sqs/" in sqs.calls[0]["Authorization"]
 
 

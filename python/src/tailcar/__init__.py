@@ -26,7 +26,8 @@ from ._enqueuing.job_type import JobType
 from ._enqueuing.parts import add_parts, add_parts_async
 from ._enqueuing.request import Enqueued, JobRequest, enqueue_all, enqueue_all_async
 from ._enqueuing.schedule import Schedule
-from ._enqueuing.status import JobState, Parts, Progress, Status
+from ._enqueuing.signal import Signal
+from ._enqueuing.status import JobState, Parts, PartStatus, Progress, Status
 from ._enqueuing.trace import trace_with
 from ._enqueuing.wake import wake, wake_async
 from ._errors import (
@@ -65,6 +66,7 @@ __all__ = [
     "JobState",
     "JobType",
     "Later",
+    "PartStatus",
     "Parts",
     "PayloadError",
     "Permanent",
@@ -74,6 +76,7 @@ __all__ = [
     "Retry",
     "Schedule",
     "SchemaTooOld",
+    "Signal",
     "Status",
     "StopSignal",
     "Uncommitted",

@@ -19,7 +19,7 @@ class Error(Exception):
 
 
 class PayloadError(Error, ValueError):
-    """A payload is too long, or would change when it is stored as JSON and read back. Nothing was sent to the database."""
+    """A payload or a signal's value is too long, or would change when it is stored as JSON. Nothing was sent to the database."""
 
 
 class Conflict(Error):
@@ -83,7 +83,7 @@ class GroupBusy(_Wait):
 
 
 class Unrunnable(Later):
-    """This release cannot read the job's payload or checkpoint. The job has not started, and waits for a release that can."""
+    """This release cannot read the job's payload, checkpoint or signal. The job waits for a release that can."""
 
 
 class Blocked(Exception):

@@ -20,15 +20,16 @@ MESSAGE = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generatio
 UNPARK = """update tailcar_outbox.outbox set next_attempt_at = now(), is_parked = false, send_at = now()
              where job_id = %s and status <> 'CLAIMED' returning job_id"""
 # Registers the pipeline's job types in the database, as the `tailcar` command does in production. The database reads these rows to
-# find out which `on_failure` job to enqueue when a job dies.
+# find out which failure job or undo job to enqueue when a job dies.
 DECLARE = """insert into tailcar_outbox.tailcar_job_type (job_type, destination, max_attempts, backoff_base, backoff_cap, schedules,
-                                                         failure_job_type, digest, held_until)
-             select name, destination, max_attempts, backoff_base, backoff_cap, '{}', failure_type, 'test', now()
+                                                         failure_job_type, has_undo_job, digest, held_until)
+             select name, destination, max_attempts, backoff_base, backoff_cap, '{}', failure_type, is_undo, 'test', now()
                from json_to_recordset(%s::text::json) as (name text, destination text, max_attempts integer,
-                                                          backoff_base interval, backoff_cap interval, failure_type text)
+                                                          backoff_base interval, backoff_cap interval, failure_type text,
+                                                          is_undo boolean)
                  on conflict (job_type) do update
-                set (destination, max_attempts, failure_job_type, digest)
-                        = (excluded.destination, excluded.max_attempts, excluded.failure_job_type, 'test')
+                set (destination, max_attempts, failure_job_type, has_undo_job, digest)
+                        = (excluded.destination, excluded.max_attempts, excluded.failure_job_type, excluded.has_undo_job, 'test')
              returning job_type"""
 # Selects the fields of `PublishedEvent` for each event of a queue, as one JSON array.
 PUBLISHED = """select coalesce(json_agg(json_build_array(body, coalesce(attributes, '{}'), ordering_key, external_id)
@@ -66,9 +67,9 @@ class Outcome:
 
 def declarations(pipeline: Pipeline[Any]) -> str:
     """Returns the pipeline's job types as the JSON that `DECLARE` takes as its parameter."""
-    failure_types = {each["job_type"]: each["failure_type"] for each in pipeline._failure_jobs}
+    failure_jobs = {each["job_type"]: each for each in pipeline._failure_jobs}
     handlers = pipeline._handlers.items()
-    return json.dumps([handler.describe() | {"failure_type": failure_types.get(name)} for name, handler in handlers])
+    return json.dumps([handler.describe() | failure_jobs.get(name, {"is_undo": False}) for name, handler in handlers])
 
 
 def fire(first_row: Callable[[str, list[object]], Sequence[Any]], job_type: JobType[Any, Any, Any], key: str) -> datetime:

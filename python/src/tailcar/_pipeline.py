@@ -5,12 +5,13 @@ from __future__ import annotations
 import inspect
 import json
 import sys
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 from ._connections.driver import Driver, Psycopg
 from ._enqueuing.job_type import JobType, group_name
+from ._enqueuing.misfit import misfit
 from ._errors import Error
 from ._limits import rules
 from ._received import ReceivedMessage
@@ -100,7 +101,7 @@ class Pipeline(Generic[Db]):
         self._hook: Hook | None = None
         self._schedules: list[dict[str, object]] = []
         self._limits: list[dict[str, object]] = []
-        self._failure_jobs: list[dict[str, str]] = []
+        self._failure_jobs: list[dict[str, Any]] = []
         self._subscriptions: list[dict[str, str]] = []
 
     @overload
@@ -215,9 +216,17 @@ class Pipeline(Generic[Db]):
         failure job. The failure job is skipped if the dead job is redriven before it starts. Both types need a handler in this
         pipeline.
         """
-        if not (isinstance(job_type, JobType) and isinstance(failure_type, JobType)):
-            raise TypeError(f"on_failure expects two JobTypes, not {job_type!r} and {failure_type!r}")
-        self._add_failure_job(job_type.name, failure_type.name, _place_of_caller())
+        _require_fit("on_failure", job_type, failure_type)
+        self._add_failure_job(job_type.name, failure_type.name, _place_of_caller(), is_undo=False)
+
+    def undo(self, job_type: JobType[Any, Any, Any], undo_type: JobType[Any, Any, Any]) -> None:
+        """Enqueues an *undo job* of `undo_type` whenever a job of `job_type` that has started dies, is cancelled or is replaced.
+
+        The undo job has the original's payload, and its last checkpoint in `job.death.checkpoint`. Once the undo job has started,
+        the original never runs again. A type has an undo job or a failure job, not both. Both types need a handler here.
+        """
+        _require_fit("undo", job_type, undo_type)
+        self._add_failure_job(job_type.name, undo_type.name, _place_of_caller(), is_undo=True)
 
     def receive(self, queue: str, job_type: JobType[ReceivedMessage, Any, Any]) -> None:
         """Turns each message of another service's SQS queue into a job of `job_type`. A repeated message makes no second job.
@@ -253,8 +262,14 @@ class Pipeline(Generic[Db]):
             }
         )
 
-    def _add_failure_job(self, job_type: str, failure_type: str, place: str) -> None:
-        self._failure_jobs.append({"job_type": job_type, "failure_type": failure_type, "place": place})
+    def _add_failure_job(self, job_type: str, failure_type: str, place: str, *, is_undo: bool) -> None:
+        self._failure_jobs.append({"job_type": job_type, "failure_type": failure_type, "is_undo": is_undo, "place": place})
+
+    def _originals(self, failure_type: JobType[Any, Any, Any]) -> Iterator[JobType[Any, Any, Any]]:
+        """Yields the types whose failure jobs or undo jobs have `failure_type`."""
+        for each in self._failure_jobs:
+            if each["failure_type"] == failure_type.name and each["job_type"] in self._handlers:
+                yield self._handlers[each["job_type"]].job_type
 
     def _add(self, handler: Handler) -> None:
         name = handler.job_type.name
@@ -293,6 +308,13 @@ def _place_of_caller() -> str:
     """
     caller = sys._getframe(2)
     return f"{caller.f_globals['__name__']}, line {caller.f_lineno}"
+
+
+def _require_fit(method: str, original: object, follower: object) -> None:
+    if not (isinstance(original, JobType) and isinstance(follower, JobType)):
+        raise TypeError(f"{method} expects two JobTypes, not {original!r} and {follower!r}")
+    if why := misfit(original._codec.declared, follower._codec.declared):
+        raise TypeError(f"{follower.name} jobs get the payload of {original.name} jobs, and could never read it: {why}")
 
 
 def _require_job_type(given: object) -> None:

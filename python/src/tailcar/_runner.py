@@ -129,10 +129,11 @@ class Runner:
             self._before_completion()
 
     def _read(self, handler: Handler, claim: Claim) -> Job[Any]:
+        originals = self._pipeline._originals(handler.job_type)
         if not self.expects_other_releases:
-            return claim.job(handler.job_type)
+            return claim.job(handler.job_type, originals)
         try:
-            job = claim.job(handler.job_type)
+            job = claim.job(handler.job_type, originals)
             handler.check_payload(job)
         except PayloadError as error:
             raise Unrunnable(str(error)) from None

@@ -25,10 +25,12 @@ from ._command import HAS_PROTOCOL, find_command
 from ._connections.driver import Psycopg
 from ._connections.login import of_url
 from ._consumer.consumer import Consumer
+from ._enqueuing.call import Call
 from ._enqueuing.job_type import JobType
 from ._enqueuing.request import JobRequest, enqueuing
+from ._enqueuing.signal import Signal, Signalling, sending
 from ._errors import Error, explaining_refused_parts
-from ._kit import Delivered, Kit, Options, request
+from ._kit import END_LEASE, Crash, Delivered, Kit, Options, request, time_out
 from ._outcome import DECLARE, PUBLISHED, Outcome, PublishedEvent, declarations, fire
 from ._pipeline import Pipeline
 from ._received import ReceivedMessage
@@ -48,12 +50,11 @@ T = TypeVar("T")
 # A handler has as much time in a test as a consumer has by default in a deployed stack.
 TIMEOUT_SECONDS = 45
 IS_IN_PRODUCTION = "select exists (select from tailcar_outbox.tailcar_runner where not is_local)"
-END_LEASE = "update tailcar_outbox.outbox set lease_until = now() where job_id = %s and status = 'CLAIMED'"
 CLEAR = "".join(f"delete from tailcar_outbox.{name};" for name in ("job", "integration_event", "lane", "tailcar_stored_schedule"))
 
 
 class Jobs:
-    """Runs a pipeline's jobs in a test. Jobs that a handler enqueues, and failure jobs, stay queued until you call `run_queued`.
+    """Runs a pipeline's jobs in a test. Failure jobs, undo jobs and those that a handler enqueues wait for `run_queued`.
 
     The pipeline's lifespan lasts from the first job to the end of the test. In an async test, enter this object with `async with`.
     """
@@ -71,7 +72,7 @@ class Jobs:
         await self._async._close()
 
     def run(self, job_type: JobType[P, Any, Any], payload: P, **options: Unpack[Options]) -> Outcome:
-        """Enqueues a job, and runs it to its end: first its parts, and then each of its steps.
+        """Enqueues a job, and runs it until it ends, sleeps or waits: first its parts, and then each of its steps.
 
         The options are `key`, `group`, `parts` and `dead_parts`, as in `JobType.enqueue`, and a periodic job's `tick`.
         """
@@ -121,19 +122,31 @@ class Jobs:
         """Enqueues the job of a stored schedule's next tick for `run_queued`, and returns that tick. Each call takes the next."""
         return fire(partial(self._consumer.database.call, patience=0), job_type, key)
 
-    def run_queued(self, *, steps: int | None = None) -> list[Outcome]:
+    def signal(self, job_id: str, signal: Signal[T], value: T) -> Signalling:
+        """Sends a signal to the job with the `id` of an outcome. `run_queued` then goes on if the job was waiting for it."""
+        return self._call(sending({"id": job_id}, signal, value))
+
+    def time_out(self, job_id: str) -> None:
+        """Lets the job's sleep or wait run out, so that `run_queued` goes on without the signal."""
+        time_out(partial(self._consumer.database.call, patience=0), job_id)
+
+    def run_queued(self, *, steps: int | None = None, crashes: bool = False) -> list[Outcome]:
         """Runs each job that is due and has not failed, oldest first, and then the jobs that those enqueue or release.
 
-        A job runs to its end, or for at most `steps` steps. Limits are ignored.
+        A job runs until it ends, sleeps or waits, or for at most `steps` steps. With `crashes`, each step crashes once, as in
+        `crash_and_retry`. Limits are ignored.
         """
-        return self._kit(self._deliver).run_queued(steps=steps)
+        return self._kit(self._crash_and_retry if crashes else self._deliver).run_queued(steps=steps)
 
     def run_retries(self) -> list[Outcome]:
         """Like `run_queued`, but first runs each job that waits for a retry or has snoozed, however long it has to wait."""
         return self._kit(self._deliver).run_retries()
 
     def redrive(self, job_type: JobType[Any, Any, Any] | None = None) -> list[Outcome]:
-        """Like `run_queued`, but first redrives the dead jobs, or those of one type. A released parent's parts stay dead."""
+        """Like `run_queued`, but first redrives the dead jobs, or those of one type.
+
+        A released parent's parts stay dead, and so does a job whose undo job has started.
+        """
         return self._kit(self._deliver).redrive(job_type.name if job_type else None)
 
     def clear(self) -> None:
@@ -147,9 +160,11 @@ class Jobs:
         for each in job._with_parts():
             if each._job_type not in self._pipeline._handlers:
                 raise Error(f"the pipeline has no handler for {each._job_type} jobs")
-        call = enqueuing([job])
         with explaining_refused_parts():
-            return call.read(self._consumer.database.call(call.in_percent_style(), call.parameters, patience=0))[0].id
+            return self._call(enqueuing([job]))[0].id
+
+    def _call(self, call: Call[T]) -> T:
+        return call.read(self._consumer.database.call(call.in_percent_style(), call.parameters, patience=0))
 
     def _deliver(self, _: str, destination: str, message: str) -> Delivered:
         self._enter_lifespan()
@@ -170,7 +185,7 @@ class Jobs:
         self._consumer.crashes = True
         try:
             return self._deliver(job_id, destination, message)
-        except _Crash:
+        except Crash:
             # Close the connection as a real crash would, so that temporary tables, locks and settings do not reach the retry.
             self._consumer.database.close()
         finally:
@@ -233,8 +248,14 @@ class AsyncJobs:
     async def fire_schedule(self, job_type: JobType[Any, Any, Any], key: str) -> datetime:
         return await self._call(lambda: self._jobs.fire_schedule(job_type, key))
 
-    async def run_queued(self, *, steps: int | None = None) -> list[Outcome]:
-        return await self._call(lambda: self._jobs.run_queued(steps=steps))
+    async def signal(self, job_id: str, signal: Signal[T], value: T) -> Signalling:
+        return await self._call(lambda: self._jobs.signal(job_id, signal, value))
+
+    async def time_out(self, job_id: str) -> None:
+        await self._call(lambda: self._jobs.time_out(job_id))
+
+    async def run_queued(self, *, steps: int | None = None, crashes: bool = False) -> list[Outcome]:
+        return await self._call(lambda: self._jobs.run_queued(steps=steps, crashes=crashes))
 
     async def run_retries(self) -> list[Outcome]:
         return await self._call(self._jobs.run_retries)
@@ -319,10 +340,6 @@ def install(pipeline: Pipeline[Any], database_url: str | None = None) -> None:
             raise Error("this outbox belongs to a deployed stack or to workers: use a separate database for tests")
 
 
-class _Crash(KeyboardInterrupt):
-    """Simulates a crash. It derives from `KeyboardInterrupt`, the only exception that a consumer does not catch."""
-
-
 class _CrashingConsumer(Consumer):
     crashes = False
     _in_test = True
@@ -333,4 +350,4 @@ class _CrashingConsumer(Consumer):
 
     def _before_completion(self) -> None:
         if self.crashes:
-            raise _Crash
+            raise Crash

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import json
 import logging
+import math
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from copy import deepcopy
@@ -106,6 +107,20 @@ def checker_of(task: Task[..., Any]) -> Callable[[Arguments], None]:
             raise PayloadError(f"invalid arguments for task {task.module_path}: {error}") from None
 
     return check
+
+
+def can_follow(follower: Task[..., Any], original: Task[..., Any]) -> bool:
+    """Returns `False` only if no number of arguments suits both tasks, so that `follower` can take none of the original's calls."""
+    fewest, most = zip(_argument_counts(follower), _argument_counts(original), strict=True)
+    return bool(max(fewest) <= min(most))
+
+
+def _argument_counts(task: Task[..., Any]) -> tuple[int, float]:
+    if (signature := _true_signature(task.func)) is None:
+        return 0, math.inf
+    named = [each for each in signature.parameters.values() if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
+    most = len(named) if len(named) == len(signature.parameters) else math.inf
+    return sum(each.default is each.empty for each in named) - task.takes_context, most - task.takes_context
 
 
 def _true_signature(function: Callable[..., object]) -> inspect.Signature | None:

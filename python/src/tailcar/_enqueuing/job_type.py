@@ -1,5 +1,6 @@
 """`JobType`, through which a service enqueues, cancels, reschedules and looks up the jobs of one kind, and stores schedules."""
 
+import json
 import math
 import re
 from collections.abc import Iterable
@@ -18,12 +19,14 @@ from .payload import Codec
 from .plan import Plan, follow, follow_async
 from .request import DeadParts, Enqueued, JobRequest, requests
 from .schedule import REMOVE, Schedule, Scheduling, Unscheduling, getting, setting
-from .status import JobState, Status, reading
+from .signal import Signal, Signalling, sending
+from .status import JobState, PartStatus, Status, listing, reading
 from .value import ValueCodec
 
 P = TypeVar("P")
 R = TypeVar("R", default=None)
 C = TypeVar("C", default=None)
+V = TypeVar("V", default=None)
 
 Cancellation = Literal["cancelled", "finished", "unknown"]
 Rescheduling = Literal["rescheduled", "too_late", "unknown"]
@@ -104,7 +107,7 @@ class JobType(Generic[P, R, C]):
         run_at: datetime | None = None,
         ignore_conflict: bool = False,
         parts: Iterable[JobRequest] | None = None,
-        dead_parts: DeadParts = "hold",
+        dead_parts: DeadParts | None = None,
     ) -> Enqueued:
         """Writes a job, which runs if and only if the transaction commits, and not before `run_at`.
 
@@ -113,7 +116,8 @@ class JobType(Generic[P, R, C]):
         apply to each `group` separately.
 
         With `parts`, from `JobType.job`, the job is their parent, and runs once they have all ended. A dead part holds it until
-        that part is redriven or dismissed, unless `dead_parts` is `"count"`.
+        that part is redriven or dismissed, unless `dead_parts` is `"count"`. A nested parent follows its own parent by default.
+        A repeat with other parts raises `Conflict`.
         """
         job = self.job(
             payload, key=key, group=group, run_at=run_at, ignore_conflict=ignore_conflict, parts=parts, dead_parts=dead_parts
@@ -130,7 +134,7 @@ class JobType(Generic[P, R, C]):
         run_at: datetime | None = None,
         ignore_conflict: bool = False,
         parts: Iterable[JobRequest] | None = None,
-        dead_parts: DeadParts = "hold",
+        dead_parts: DeadParts | None = None,
     ) -> Enqueued:
         """`enqueue` for an asynchronous connection or session."""
         job = self.job(
@@ -147,19 +151,19 @@ class JobType(Generic[P, R, C]):
         run_at: datetime | None = None,
         ignore_conflict: bool = False,
         parts: Iterable[JobRequest] | None = None,
-        dead_parts: DeadParts = "hold",
+        dead_parts: DeadParts | None = None,
         size: int = 1,
     ) -> JobRequest:
         """Prepares a job for `enqueue_all`, or a part of another job, without writing it.
 
         `size` is how much a part adds to its parent's progress. The other arguments are those of `enqueue`.
         """
-        if dead_parts not in get_args(DeadParts):
+        if dead_parts not in (None, *get_args(DeadParts)):
             raise refused(ValueError(f"dead_parts must be 'hold' or 'count', not {dead_parts!r}"))
         if dead_parts == "count" and parts is None:
             raise refused(ValueError("dead_parts applies only to a job with parts"))
-        if type(size) is not int or not 1 <= size <= SIZE_MAX:
-            raise refused(ValueError(f"size must be an integer between 1 and {SIZE_MAX}, not {size!r}"))
+        if type(size) is not int or not 0 <= size <= SIZE_MAX:
+            raise refused(ValueError(f"size must be an integer between 0 and {SIZE_MAX}, not {size!r}"))
         text, unset_fields = self._codec.pack(payload)
         return JobRequest(
             self.name,
@@ -211,6 +215,18 @@ class JobType(Generic[P, R, C]):
         outcome: Rescheduling = await self._about(key, RESCHEDULE, run_at=_aware(run_at)).run_async(db)
         return outcome
 
+    def signal(self, db: object, key: str, signal: Signal[V], value: V) -> Signalling:
+        """Sends the job with `key` a signal, which may come before the job waits for it. No outcome aborts the transaction.
+
+        It is `"sent"` in time, `"known"` already with this value, or `"too_late"`: it has timed out, was sent with another value,
+        or the job has ended for good. `"unknown"` means that there is no such job.
+        """
+        return sending(self._naming(_text(key), None), signal, value).run(db)
+
+    async def signal_async(self, db: object, key: str, signal: Signal[V], value: V) -> Signalling:
+        """`signal` for an asynchronous connection or session."""
+        return await sending(self._naming(_text(key), None), signal, value).run_async(db)
+
     def state(self, db: object, key: str) -> JobState | None:
         """Returns the state of the job with `key`.
 
@@ -239,6 +255,21 @@ class JobType(Generic[P, R, C]):
     ) -> Status[R] | None:
         """`status` for an asynchronous connection or session."""
         return await follow_async(self._reading(key, id, wait), db)
+
+    def list_parts(
+        self, db: object, key: str | None = None, *, id: str | None = None, after: str | None = None, page_size: int = 100
+    ) -> list[PartStatus]:
+        """Returns up to `page_size` parts of the job with `key` or `id`, without their own parts.
+
+        For the next page, pass the last part's id as `after`. An empty page is the last.
+        """
+        return listing(self._naming(key, id), after, page_size, json.loads).run(db)
+
+    async def list_parts_async(
+        self, db: object, key: str | None = None, *, id: str | None = None, after: str | None = None, page_size: int = 100
+    ) -> list[PartStatus]:
+        """`list_parts` for an asynchronous connection or session."""
+        return await listing(self._naming(key, id), after, page_size, json.loads).run_async(db)
 
     def schedule(
         self, db: object, payload: P, *, key: str, cron: str, zone: str | ZoneInfo = "UTC", group: str | None = None
@@ -275,13 +306,14 @@ class JobType(Generic[P, R, C]):
         return await getting(self.name, self._codec, _text(key)).run_async(db)
 
     def _reading(self, key: str | None, id: str | None, wait: timedelta | None) -> Plan[Status[R] | None]:
+        return reading(self._naming(key, id), self.name, self._result.decode if self._result else None, wait)
+
+    def _naming(self, key: str | None, id: str | None) -> dict[str, object]:
         if key is not None and id is None:
-            parameters: dict[str, object] = {"job_type": self.name, "key": _text(key)}
-        elif id is not None and key is None:
-            parameters = {"id": _text(id)}
-        else:
-            raise TypeError("status expects either a key or an id")
-        return reading(parameters, self.name, self._result.decode if self._result else None, wait)
+            return {"job_type": self.name, "key": _text(key)}
+        if id is not None and key is None:
+            return {"id": _text(id)}
+        raise TypeError("expected either a key or an id")
 
     def _about(self, key: str, sql: str, **more: object) -> Call[Any]:
         return Call(sql, {"job_type": self.name, "key": _text(key), **more}, lambda row: row[0], writes=sql != STATE)

@@ -36,10 +36,11 @@ def adding(parent_id: str | None, parts: Iterable[JobRequest]) -> Plan[list[Enqu
 
 
 def enqueuing_one(job: JobRequest) -> Plan[Enqueued]:
-    """Writes a job. If it has more parts than fit into one statement, further statements add the rest."""
-    first, *rest = yield from _in_slices(job._parts or ())
+    """Writes a job. If it has no key and more parts than fit into one statement, further statements add the rest."""
+    # A key covers only the parts of the first statement, so a repeat that differed in the others would be taken for the same.
+    first, *rest = yield from _in_slices(job._parts if job._parts and job._key is None else ())
     enqueued: Enqueued = (yield enqueuing([replace(job, _parts=first) if rest else job]))[0]
-    for some in rest if enqueued.is_new else ():
+    for some in rest:
         yield _inserting(enqueued.id, some)
     return enqueued
 

@@ -62,7 +62,7 @@ class JobRequest:
     _trace_header: str | None = None
     _unset_fields: str | None = None
     _parts: "Sequence[JobRequest] | None" = None
-    _dead_parts: DeadParts = "hold"
+    _dead_parts: DeadParts | None = None
     _size: int = 1
 
     def _parameters(self) -> dict[str, object]:
@@ -118,7 +118,7 @@ class JobRequest:
             return Enqueued(job_id, is_new=outcome == "CREATED")
         problem = {
             "CANCELLED": "was cancelled: call reschedule to restore it",
-            "PARTS": "already exists without parts: use another key",
+            "PARTS": "already exists with other parts, or with none: use another key",
             "TIME": "already exists for another time: call reschedule if it is still waiting, or use another key",
         }.get(outcome, f"already exists with another {outcome.lower()}: add the value that differs to its key")
         raise Conflict(f"a {self._job_type} job with key {self._key!r} {problem}, or pass ignore_conflict=True to keep it as is")

@@ -18,7 +18,7 @@ from .._guards import watch_sessions
 A_WRITE = update(table("job", schema="tailcar_outbox"))
 FLUSHES_BEFORE_TEXT = not sqlalchemy.__version__.startswith(("1.", "2.0."))
 HAS_NOT_WRITTEN = "select pg_current_xact_id_if_assigned() is null"
-WITHOUT_CHANGE = (None, 0, "unknown", "finished", "too_late", "unchanged")
+WITHOUT_CHANGE = (None, 0, "unknown", "finished", "too_late", "unchanged", "known")
 
 
 def execute(db: Connection | Session | scoped_session[Any], sql: str, parameters: dict[str, object], *, writes: bool) -> Row[Any]:

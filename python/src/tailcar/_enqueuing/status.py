@@ -2,10 +2,10 @@
 
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Generic, Literal, NamedTuple, TypeVar
+from typing import Any, Generic, Literal, NamedTuple, TypeVar
 
 from .._errors import Error
 from .call import Call
@@ -16,10 +16,15 @@ R = TypeVar("R")
 JobState = Literal["scheduled", "waiting", "queued", "running", "retrying", "succeeded", "dead", "cancelled"]
 FINISHED = ("succeeded", "dead", "cancelled")
 
-STATUS = """select id, job_type, state, done, total, cast(result as text), error, dead_reason, steps, cast(parts as text),
-                   current_setting('transaction_isolation'), now(), pg_current_xact_id_if_assigned() is not null
-              from tailcar_outbox.tailcar_job_status({})"""
+COLUMNS = "id, state, done, total, cast(result as text), error, dead_reason, steps, cast(parts as text)"
+STATUS = f"""select job_type, current_setting('transaction_isolation'), now(), pg_current_xact_id_if_assigned() is not null,
+                    {COLUMNS}
+               from tailcar_outbox.tailcar_job_status({{}})"""
 BY_KEY, BY_ID = STATUS.format(":job_type, :key"), STATUS.format(":id")
+LIST = f"""select cast(coalesce(json_agg(json_build_array(key, job_type, {COLUMNS}) order by ordinality), '[]') as text)
+             from tailcar_outbox.tailcar_list_parts({{}}, :after, cast(:page_size as integer)) with ordinality"""
+LIST_BY_KEY = LIST.format("tailcar_outbox.tailcar_job_id(:job_type, json_build_object('key', cast(:key as text)))")
+LIST_BY_ID = LIST.format(":id")
 # The pause between two looks grows from the first value to the longest.
 FIRST_PAUSE_SECONDS = 0.02
 LONGEST_PAUSE_SECONDS = 0.5
@@ -67,6 +72,37 @@ class Status(Generic[R]):
         return self.state in FINISHED
 
 
+@dataclass(frozen=True)
+class PartStatus(Status[Any]):
+    """The status of one of a parent's parts. Parts may have any types, so its `result` is plain JSON."""
+
+    key: str | None
+    job_type: str
+
+
+def listing(parent: dict[str, object], after: str | None, page_size: int, decode: Callable[[str], Any]) -> Call[list[PartStatus]]:
+    """Reads one page of parts. `parent` has an `id`, or a `job_type` and a `key`."""
+    if not isinstance(after, str | None):
+        raise TypeError(f"after must be the id of the previous page's last part, not a {type(after).__name__}")
+
+    def read(row: Sequence[str]) -> list[PartStatus]:
+        return [PartStatus(*_fields(rest, decode), key, job_type) for key, job_type, *rest in json.loads(row[0])]
+
+    return Call(
+        LIST_BY_ID if "id" in parent else LIST_BY_KEY, parent | {"after": after, "page_size": page_size}, read, writes=False
+    )
+
+
+def _fields(
+    columns: Sequence[Any], decode: Callable[[str], R] | None
+) -> tuple[str, JobState, Progress | None, R | None, str | None, str | None, int, Parts | None]:
+    """Turns `COLUMNS` into the fields of a `Status`."""
+    job_id, state, done, total, result, error, reason, steps, parts = columns
+    progress = None if done is None else Progress(done, total)
+    result = decode(result) if decode and result is not None else None
+    return job_id, state, progress, result, error, reason, steps, Parts._of(parts and json.loads(parts))
+
+
 def reading(
     parameters: dict[str, object], job_type: str | None, decode: Callable[[str], R] | None, wait: timedelta | None
 ) -> Plan[Status[R] | None]:
@@ -76,13 +112,12 @@ def reading(
     call = Call(BY_ID if "id" in parameters else BY_KEY, parameters, tuple, writes=False)
     until, pause, began_before = time.monotonic() + (wait or timedelta()).total_seconds(), FIRST_PAUSE_SECONDS, None
     while True:
-        job_id, its_type, state, done, total, result, error, reason, steps, parts, isolation, began, has_written = yield call
+        its_type, isolation, began, has_written, *columns = yield call
+        job_id, state, *_ = columns
         if job_id is None or job_type not in (None, its_type):
             return None
         if state in FINISHED or (left := until - time.monotonic()) <= 0:
-            progress = None if done is None else Progress(done, total)
-            result = decode(result) if decode and result is not None else None
-            return Status(job_id, state, progress, result, error, reason, steps, Parts._of(parts and json.loads(parts)))
+            return Status(*_fields(columns, decode))
         if has_written:
             raise Error("cannot wait for a job in a transaction that has written, since the job may need its commit: commit first")
         # Two statements have the same `now()` only if they share a transaction.

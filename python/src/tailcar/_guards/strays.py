@@ -22,7 +22,7 @@ WRITE = re.compile(
 )
 # This is only for SQL that the service has written. The catalogue cannot tell, since some functions that only read are volatile.
 OUTBOX_WRITE = re.compile(
-    r"tailcar_outbox\.tailcar_(try_enqueue|enqueue|add_parts|publish|cancel|reschedule|(set|remove)_schedule)"
+    r"tailcar_outbox\.tailcar_(try_enqueue|enqueue|add_parts|publish|cancel|reschedule|signal\b|(set|remove)_schedule)"
 )
 REFUSED = (
     "the handler tried to write through {}, outside its job's transaction, so a retry would repeat the write: "

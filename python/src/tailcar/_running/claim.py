@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timezone
@@ -10,6 +10,7 @@ from typing import Any, TypeVar
 
 from .._enqueuing.job_type import JobType
 from .._enqueuing.status import Parts
+from .._enqueuing.value import ValueCodec, comparable
 from .._errors import PayloadError
 from .handler import Death, Job
 
@@ -19,7 +20,7 @@ P = TypeVar("P")
 # fails and rolls the claim back, so the job loses no attempt. The null leaves it to `Claim.job` to check for a checkpoint.
 CLAIM = """select action, job_id, token::text, payload::text, key, attempt, max_attempts, deferrals,
                   date_part('epoch', enqueued_at), current_setting('tailcar.job')
-             from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[], null)"""
+             from tailcar_outbox.tailcar_claim(%s, %s, %s::interval, %s::text[], null, supports => '{signals,undo}')"""
 # PostgreSQL evaluates this condition first. During a short pause the statement therefore changes nothing, and returns no row.
 CLAIM_UNLESS_PAUSED = f"{CLAIM} where tailcar_outbox.tailcar_short_pause(%s, %s::interval) is null"
 DETAILS = (
@@ -34,6 +35,7 @@ DETAILS = (
     "step",
     "checkpoint",
     "parts",
+    "signals",
 )
 PERIODIC_KEY = re.compile(r"cron:(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)Z(#\d+(:.+)?)?", re.ASCII | re.DOTALL)
 
@@ -59,13 +61,14 @@ class Claim:
     """
     last_error: str | None = None
     death: dict[str, Any] | None = None
-    """The id, reason and error of the dead job, if this job was enqueued for it by `Pipeline.on_failure`. Otherwise `None`."""
+    """The id, reason, error and checkpoint of the dead job, if this is its failure job or undo job. Otherwise `None`."""
     unset_fields: str | None = None
     parent_id: str | None = None
     step: int = 0
     checkpoint: Any = None
     """Plain JSON."""
     parts: dict[str, int] | None = None
+    signals: dict[str, Any] | None = None
 
     @classmethod
     def of(cls, row: Sequence[Any]) -> "Claim":
@@ -76,8 +79,11 @@ class Claim:
         details["step"] = details["step"] or 0
         return cls(*columns, *map(details.get, DETAILS))
 
-    def job(self, job_type: JobType[P, Any, Any]) -> Job[P]:
+    def job(self, job_type: JobType[P, Any, Any], originals: Iterable[JobType[Any, Any, Any]]) -> Job[P]:
+        """`originals` are the types whose failure jobs or undo jobs have this type."""
         job = self._with(job_type._codec.unpack(self.payload, self.unset_fields))
+        if job.death:
+            job = replace(job, death=_typed(job.death, self.death or {}, (each._checkpoint for each in originals)))
         if not self.step:
             return job
         # A handler that does not read the checkpoint would do the job's steps again.
@@ -107,6 +113,7 @@ class Claim:
             self.step,
             self.parent_id,
             Parts._of(self.parts),
+            self.signals,
         )
 
     def _tick(self) -> datetime | None:
@@ -122,4 +129,23 @@ class Claim:
 
 
 def read_death(fields: dict[str, Any] | None) -> Death | None:
-    return Death(fields["job_id"], fields["reason"], fields["error"]) if fields else None
+    return Death(fields["job_id"], fields["reason"], fields["error"], fields.get("checkpoint")) if fields else None
+
+
+def _typed(death: Death, fields: dict[str, Any], codecs: Iterable[ValueCodec[Any] | None]) -> Death:
+    """Decodes the dead job's checkpoint. That may fail without harm, since many failure jobs never ask for it.
+
+    A death does not name its job's type. So if several types share a failure job, all that can read the checkpoint must agree.
+    """
+    if "checkpoint" not in fields:
+        return death
+    values, faults = [], []
+    for codec in filter(None, codecs):
+        try:
+            values.append(codec.decode(json.dumps(fields["checkpoint"])))
+        except PayloadError as error:
+            faults.append(str(error))
+    if values and all(comparable(value) == comparable(values[0]) for value in values):
+        return replace(death, _checkpoint=values[0])
+    why = "it fits the types of several jobs: give each its own failure job or undo job" if values else "; ".join(faults)
+    return replace(death, _why_unreadable=f"cannot read the dead job's checkpoint: {why or 'this release declares no type for it'}")

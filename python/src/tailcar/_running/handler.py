@@ -1,6 +1,7 @@
 """A user's handler, the job that it gets, and how it is called."""
 
 import inspect
+import json
 import logging
 from collections.abc import Callable
 from contextlib import suppress
@@ -12,13 +13,16 @@ from typing import Any, Generic, Literal, get_args
 from typing_extensions import TypeVar
 
 from .._enqueuing.job_type import JobType, whole_seconds
+from .._enqueuing.signal import Signal
 from .._enqueuing.status import Parts
+from .._errors import PayloadError, Unrunnable
 from . import attempt as _attempt
 from .forks import ending_forks
 from .output import Output, output_of
 
 P = TypeVar("P")
 C = TypeVar("C", default=Any)
+V = TypeVar("V", default=Any)
 
 Isolation = Literal["read committed", "repeatable read", "serializable"]
 # The isolation levels, ordered from the weakest to the strictest.
@@ -29,7 +33,7 @@ Timeout = timedelta | None | EllipsisType
 
 @dataclass(frozen=True)
 class Death:
-    """Describes why a job has died, for the job that `Pipeline.on_failure` has enqueued in response.
+    """Describes why a job has died, for its failure job or undo job.
 
     It stays the same if the dead job is redriven or deleted.
     """
@@ -37,9 +41,24 @@ class Death:
     job_id: str
     """The id of the dead job."""
     reason: str
-    """A word in capitals, such as `ATTEMPTS_EXHAUSTED`, `EXPIRED`, or the reason of a `Permanent`."""
+    """A word in capitals, such as `ATTEMPTS_EXHAUSTED`, `EXPIRED`, or the reason of a `Permanent`.
+
+    For an undo job it may also be `CANCELLED` or `STALE`.
+    """
     error: str | None
     """The dead job's last error. A job that has expired before its first attempt has none."""
+    _checkpoint: Any = field(default=None, compare=False, repr=False)
+    _why_unreadable: str | None = field(default=None, compare=False, repr=False)
+
+    @property
+    def checkpoint(self) -> Any:
+        """The dead job's last checkpoint, if it had committed a step. The step after that may have had effects too.
+
+        If this release cannot read it, asking for it makes the job wait for a release that can.
+        """
+        if self._why_unreadable:
+            raise Unrunnable(self._why_unreadable)
+        return self._checkpoint
 
 
 @dataclass(frozen=True)
@@ -67,7 +86,7 @@ class Job(Generic[P, C]):
     trace_header: str | None = field(default=None, compare=False)
     """The header of the trace in which the job was enqueued. See `trace_with`."""
     death: Death | None = field(default=None, compare=False)
-    """Which job has died and why, if `Pipeline.on_failure` has enqueued this job in response. Otherwise it is `None`."""
+    """Which job has died and why, if this is a failure job or an undo job. Otherwise it is `None`."""
     checkpoint: C | None = field(default=None, compare=False)
     """What the previous step has passed to `Continue`. It is `None` in the first step."""
     step: int = field(default=0, compare=False)
@@ -76,6 +95,23 @@ class Job(Generic[P, C]):
     """The id of the job whose part this is."""
     parts: Parts | None = field(default=None, compare=False)
     """How this job's parts have ended, if it was enqueued with parts."""
+    _signals: dict[str, Any] | None = field(default=None, compare=False, repr=False)
+
+    def signal(self, signal: Signal[V]) -> V | None:
+        """Returns the value of `signal` if it was sent before this attempt, or `None` if it has timed out or may still come.
+
+        A value of another type makes the job wait for a release that can read it, so read signals before any outside effect.
+        """
+        if not self._signals or signal.name not in self._signals["sent"]:
+            return None
+        try:
+            return signal._codec.decode(json.dumps(self._signals["sent"][signal.name]))
+        except PayloadError as error:
+            raise Unrunnable(str(error)) from None
+
+    def has_timed_out(self, signal: Signal[Any]) -> bool:
+        """Whether a wait for `signal` has timed out, so that it can never come."""
+        return self._signals is not None and signal.name in self._signals["timed_out"]
 
     @property
     def idempotency_key(self) -> str:

@@ -26,14 +26,15 @@ from django.utils.module_loading import autodiscover_modules, import_string
 
 from .._django import results as _results
 from .._django.framework import MAIN, AnyVersionMixin, BaseTaskBackend, Task, TaskResult, framework_of, frameworks_of
-from .._django.task import ID_LENGTH, Arguments, checker_of, handler_of
+from .._django.task import ID_LENGTH, Arguments, can_follow, checker_of, handler_of
 from .._enqueuing.call import Call
 from .._enqueuing.job_type import Cancellation, JobType, Rescheduling
 from .._enqueuing.parts import enqueuing_one
 from .._enqueuing.plan import follow
 from .._enqueuing.request import DeadParts, JobRequest
 from .._enqueuing.schedule import Schedule, Scheduling, Unscheduling
-from .._enqueuing.status import Status, reading
+from .._enqueuing.signal import Signal, Signalling, sending
+from .._enqueuing.status import PartStatus, Status, listing, reading
 from .._errors import Error, PayloadError
 from .._pipeline import Pipeline
 from .._running import attempt as _attempt
@@ -51,10 +52,12 @@ __all__ = [
     "death",
     "enqueue_after",
     "get_schedule",
+    "list_parts",
     "options",
     "part",
     "reschedule",
     "schedule",
+    "signal",
     "status",
     "unschedule",
 ]
@@ -62,6 +65,7 @@ __all__ = [
 log = logging.getLogger("tailcar")
 
 F = TypeVar("F")
+V = TypeVar("V")
 
 CANCEL = "select lower(outcome) from tailcar_outbox.tailcar_cancel_job(:result_id)"
 RESCHEDULE = "select lower(outcome) from tailcar_outbox.tailcar_reschedule_job(:result_id, cast(:run_at as timestamptz))"
@@ -84,7 +88,7 @@ class Backend(AnyVersionMixin, BaseTaskBackend):
 
     def __init__(self, alias: str, params: dict[str, Any]) -> None:
         super().__init__(alias, params)
-        given, known = dict(self.options), {each.name for each in fields(_Options)} - {"every", "on_failure", "checkpoint"}
+        given, known = dict(self.options), {each.name for each in fields(_Options)} - {"every", "on_failure", "undo", "checkpoint"}
         self._database = given.pop("database", DEFAULT_DB_ALIAS)
         self._hook = given.pop("hook", None)
         if unknown := given.keys() - known:
@@ -148,21 +152,23 @@ def options(
     timeout: Timeout = ...,
     every: str | None = None,
     on_failure: Task[..., Any] | None = None,
+    undo: Task[..., Any] | None = None,
     checkpoint: type[Any] | None = None,
 ) -> Callable[[F], F]:
     """Decorates a task, above or below `@task`. Other backends ignore it.
 
     With `atomic`, the task's rows commit with its completion, and so exactly once. `every` is a cron expression in TIME_ZONE, whose
     ticks enqueue the task without arguments. `on_failure` is a task that is enqueued with the same arguments if this one dies.
+    `undo` takes its place for a task whose work must be taken back, as in `Pipeline.undo`.
     With `checkpoint`, the task may return `tailcar.Continue` with a value of that type, and `current_job` has it in the next step.
     A task that is not atomic dies of an exception, unless it has `retry_for` or `max_attempts`.
     `timeout` is as in `Pipeline.transaction`, and the other options are those of `JobType`.
     """
     given = {name: value for name, value in locals().items() if value is not (... if name == "timeout" else None)}
-    if on_failure is not None:
-        if not hasattr(on_failure, "module_path"):
-            raise TypeError(f"on_failure expects a task, not {on_failure!r}: pass the function itself, decorated with @task")
-        given["on_failure"] = on_failure.module_path
+    for name in given.keys() & {"on_failure", "undo"}:
+        if not hasattr(given[name], "module_path"):
+            raise TypeError(f"{name} expects a task, not {given[name]!r}: pass the function itself, decorated with @task")
+        given[name] = given[name].module_path
     if retry_for:
         # Clear the backend's default for `max_attempts`, which would otherwise override this task's `retry_for`.
         given.setdefault("max_attempts", None)
@@ -193,6 +199,12 @@ def reschedule(result_id: str, run_after: datetime, backend: str = "default") ->
     return outcome
 
 
+def signal(result_id: str, signal: Signal[V], value: V, backend: str = "default") -> Signalling:
+    """Sends a task a signal, in the caller's transaction. See `JobType.signal`."""
+    call = sending({"id": result_id}, signal, value)
+    return call.run(connections[_backend(backend)._database]) if _is_id(result_id) else "unknown"
+
+
 def part(
     task: Task[..., Any],
     args: Sequence[object] = (),
@@ -203,7 +215,7 @@ def part(
     ignore_conflict: bool = False,
     size: int = 1,
     parts: Iterable[JobRequest] | None = None,
-    dead_parts: DeadParts = "hold",
+    dead_parts: DeadParts | None = None,
 ) -> JobRequest:
     """Prepares a call of `task` as a part, for `enqueue_after` or `tailcar.add_parts`. The options are those of `JobType.job`."""
     job_type, _ = _located(task)
@@ -229,7 +241,7 @@ def enqueue_after(
     key: str | None = None,
     group: str | None = None,
     ignore_conflict: bool = False,
-    dead_parts: DeadParts = "hold",
+    dead_parts: DeadParts | None = None,
 ) -> TaskResult[Any]:
     """Enqueues `parts`, and `task` to run once they have all ended, in the caller's transaction. See `JobType.enqueue`."""
     job = part(task, args, kwargs, key=key, group=group, ignore_conflict=ignore_conflict, parts=parts, dead_parts=dead_parts)
@@ -246,6 +258,12 @@ def status(result_id: str, backend: str = "default", *, wait: timedelta | None =
     """Returns a task's state, progress, parts and return value, or `None` if there is no such task. See `JobType.status`."""
     database = connections[_backend(backend)._database]
     return follow(reading({"id": result_id}, None, _results.decode, wait), database) if _is_id(result_id) else None
+
+
+def list_parts(result_id: str, backend: str = "default", *, after: str | None = None, page_size: int = 100) -> list[PartStatus]:
+    """Returns a page of a task's parts, with their states, errors and return values. See `JobType.list_parts`."""
+    database = connections[_backend(backend)._database]
+    return listing({"id": result_id}, after, page_size, _results.decode).run(database) if _is_id(result_id) else []
 
 
 def current_job() -> Job[Arguments]:
@@ -293,10 +311,13 @@ def get_schedule(task: Task[..., Any], key: str) -> Schedule[Arguments] | None:
 
 
 def death() -> Death | None:
-    """Returns which job has died and why, inside a task that runs as the `on_failure` of another.
+    """Returns which job has died and why, inside a task that runs as the `on_failure` or the `undo` of another.
 
     Anywhere else it returns `None`.
     """
+    if (attempt := _attempt.current()) and attempt.job:
+        return attempt.job.death
+    # A hook runs before the job has been decoded.
     claim = _log.current_job.get()
     return read_death(claim.death) if claim else None
 
@@ -309,15 +330,19 @@ def add_tasks(pipeline: Pipeline[Any], backend: str = "default") -> None:
     if found._hook is not None:
         _add_hook(pipeline, found._hook, backend)
     autodiscover_modules("tasks")
-    for path, task in sorted(_by_path(backend).items()):
+    tasks = _by_path(backend)
+    for path, task in sorted(tasks.items()):
         job_type, chosen = found._job_type(task), found._options(task)
         pipeline._add(handler_of(task, job_type, atomic=chosen.atomic, retries=chosen.has_retries(), timeout=chosen.timeout))
         if chosen.every:
             cron = chosen.every if "CRON_TZ=" in chosen.every else f"CRON_TZ={_default_zone()} {chosen.every}"
             # A task may ignore its tick, and would then repeat the same work. With `max_age` it has said how late is still useful.
             pipeline._schedule(cron, job_type, Arguments(), None, path, sees_tick=chosen.max_age is not None)
-        if chosen.on_failure:
-            pipeline._add_failure_job(path, chosen.on_failure, path)
+        for follower, is_undo in ((chosen.on_failure, False), (chosen.undo, True)):
+            if follower in tasks and not can_follow(tasks[follower], task):
+                raise ImproperlyConfigured(f"task {follower} gets the arguments of {path}, but takes another number of them")
+            if follower:
+                pipeline._add_failure_job(path, follower, path, is_undo=is_undo)
     # A pipeline consumes only the queues that its job types name. But `Task.using` can send a task to any configured queue, so add
     # a placeholder job type for each queue for which no task is declared.
     for queue in sorted(found.queues - {handler.job_type.destination for handler in pipeline._handlers.values()}):
@@ -334,6 +359,7 @@ class _Options:
     every: str | None = None
     on_failure: str | None = None
     """The dotted path of the task that is enqueued when this one dies."""
+    undo: str | None = None
     checkpoint: type[Any] | None = None
 
     def has_retries(self) -> bool:

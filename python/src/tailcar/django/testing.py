@@ -17,6 +17,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.db import DEFAULT_DB_ALIAS, DatabaseError, connections, transaction
 from typing_extensions import Unpack
 
+from .. import _kit
 from .._consumer.consumer import FAIL, finishing_alone
 from .._django.strays import identity_of
 from .._django.tenant import restoring_tenant
@@ -24,7 +25,7 @@ from .._enqueuing.job_type import JobType
 from .._enqueuing.request import enqueuing
 from .._errors import Error
 from .._guards import strays as _strays
-from .._kit import Delivered, Kit, Options, request
+from .._kit import END_LEASE, Crash, Delivered, Kit, Options, request
 from .._outcome import DECLARE, PUBLISHED, Outcome, PublishedEvent, declarations, fire
 from .._pipeline import Pipeline
 from .._running import attempt as _attempt
@@ -42,7 +43,7 @@ from ._project import pipeline_of_tasks
 if TYPE_CHECKING:
     from .._django.framework import Task
 
-__all__ = ["fire_schedule", "published", "queued", "redrive", "run", "run_queued", "run_retries"]
+__all__ = ["fire_schedule", "published", "queued", "redrive", "run", "run_queued", "run_retries", "time_out"]
 
 T = TypeVar("T")
 
@@ -83,14 +84,20 @@ def fire_schedule(scheduled: "Task[..., Any] | JobType[Any, Any, Any]", key: str
     return fire(partial(_first_row, using), scheduled, key)
 
 
-def run_queued(pipeline: Pipeline[Any] | None = None, *, steps: int | None = None) -> list[Outcome]:
-    """Runs each job that is due, including jobs that are enqueued or released meanwhile, to its end or for at most `steps` steps.
+def time_out(result_id: str, using: str = DEFAULT_DB_ALIAS) -> None:
+    """Lets the sleep or wait of a task or job run out, so that `run_queued` goes on without the signal."""
+    _kit.time_out(partial(_first_row, using), result_id)
 
-    Limits and timeouts are ignored. The pipeline's lifespan lasts for the call.
+
+def run_queued(pipeline: Pipeline[Any] | None = None, *, steps: int | None = None, crashes: bool = False) -> list[Outcome]:
+    """Runs each job that is due, or becomes due meanwhile, until it ends, sleeps or waits, or for at most `steps` steps.
+
+    With `crashes`, each step crashes once just before its completion, and so runs twice. Limits and timeouts are ignored. The
+    pipeline's lifespan lasts for the call.
 
     Without `pipeline` it runs the service's tasks, as `manage.py tailcar worker` does.
     """
-    return _with_kit(pipeline, lambda kit, _: kit.run_queued(steps=steps))
+    return _with_kit(pipeline, lambda kit, _: kit.run_queued(steps=steps), crashes=crashes)
 
 
 def run_retries(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
@@ -99,7 +106,7 @@ def run_retries(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
 
 
 def redrive(pipeline: Pipeline[Any] | None = None) -> list[Outcome]:
-    """Like `run_queued`, but first redrives the dead jobs. A released parent's parts stay dead."""
+    """Like `run_queued`, but first redrives the dead jobs. A released parent's parts stay dead, and so does an undone job."""
     return _with_kit(pipeline, lambda kit, _: kit.redrive(None))
 
 
@@ -111,7 +118,7 @@ def run(
     pipeline: Pipeline[Any] | None = None,
     **options: Unpack[Options],
 ) -> Outcome:
-    """Enqueues a task, and runs it to its end: first its parts, and then each of its steps. Other jobs stay queued.
+    """Enqueues a task, and runs it until it ends or waits: first its parts, and then each of its steps. Other jobs stay queued.
 
     The options are `key`, `group`, `parts` and `dead_parts`, as in `enqueue_after`, and a periodic task's `tick`.
     """
@@ -121,14 +128,14 @@ def run(
     return _with_kit(pipeline, lambda kit, using: kit.run(enqueuing([job]).run(connections[using])[0].id))
 
 
-def _with_kit(given: Pipeline[Any] | None, use: Callable[[Kit, str], T]) -> T:
+def _with_kit(given: Pipeline[Any] | None, use: Callable[[Kit, str], T], *, crashes: bool = False) -> T:
     pipeline = given or pipeline_of_tasks()
     if not isinstance(pipeline._driver, Django):
         raise TypeError("only a Pipeline(Django()) can run in a test's transaction")
     using = pipeline._driver._using
     if pipeline._failure_jobs:
         _rows(using, DECLARE, declarations(pipeline))
-    kit = Kit(pipeline, partial(_first_row, using), partial(_deliver, pipeline, using), IS_NEW, skips_unknown_types=False)
+    kit = Kit(pipeline, partial(_first_row, using), partial(_deliver, pipeline, using, crashes), IS_NEW, skips_unknown_types=False)
     if pipeline._lifespan is None:
         return use(kit, using)
     if isinstance(lifespan := pipeline._lifespan(), AbstractAsyncContextManager):
@@ -143,14 +150,18 @@ async def _within(lifespan: AbstractAsyncContextManager[object], call: Callable[
         return await sync_to_async(call)()
 
 
-def _deliver(pipeline: Pipeline[Any], using: str, _: str, destination: str, message: str) -> Delivered:
+def _deliver(pipeline: Pipeline[Any], using: str, crashes: bool, job_id: str, destination: str, message: str) -> Delivered:
     if (job_type := json.loads(message)["event_type"]) not in pipeline._handlers:
         raise Error(f"the pipeline has no handler for {job_type} jobs")
     claim = Claim.of(_rows(using, CLAIM, destination, message, LEASE, None)[0])
-    return new_context({}).run(_run, pipeline, claim, using) if claim.action == "RUN" else Delivered(None, False)
+    try:
+        return new_context({}).run(_run, pipeline, claim, using, crashes) if claim.action == "RUN" else Delivered(None, False)
+    except Crash:
+        _rows(using, END_LEASE, job_id)
+    return _deliver(pipeline, using, False, job_id, destination, message)
 
 
-def _run(pipeline: Pipeline[Any], claim: Claim, using: str) -> Delivered:
+def _run(pipeline: Pipeline[Any], claim: Claim, using: str, crashes: bool) -> Delivered:
     handler, result = pipeline._handlers[claim.job_type], AttemptResult()
     with (
         _kept_open(),
@@ -162,7 +173,9 @@ def _run(pipeline: Pipeline[Any], claim: Claim, using: str) -> Delivered:
     ):
         try:
             with transaction.atomic(using) if handler.has_transaction else _like_autocommit(using):
-                _call(handler, claim, using)
+                _call(handler, claim.job(handler.job_type, pipeline._originals(handler.job_type)), using)
+                if crashes:
+                    raise Crash
                 _first_row(using, *finishing_alone(claim, attempt.output))
         except (Exception, SystemExit, CancelledError) as error:
             result.error, failure = error, Failure.of(error, lambda: False)
@@ -171,11 +184,11 @@ def _run(pipeline: Pipeline[Any], claim: Claim, using: str) -> Delivered:
         return Delivered(result.error, result.error is None and attempt.output is not None and attempt.output.is_step)
 
 
-def _call(handler: Handler, claim: Claim, using: str) -> None:
+def _call(handler: Handler, job: Job[Any], using: str) -> None:
     async def wait(awaitable: Awaitable[object]) -> None:
         await awaitable
 
-    job, database = claim.job(handler.job_type), connections[using]
+    database = connections[using]
     _attempt.begin(handler, job)
     lent = _strays.Lent(identity_of(database), database.connection.fileno(), database)
     with _strays.refusing(lent) if handler.has_transaction else nullcontext():
