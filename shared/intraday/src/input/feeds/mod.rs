@@ -381,9 +381,10 @@ impl<'f> FeedReader<'f> {
             _ => format!("{} {error}", quoted(text)),
         })?;
         self.assumed_zone = self.assumed_zone.or_else(|| self.times.assumed_zone(text));
-        // As written, it may be midnight in any zone.
-        let is_midnight = text.contains("00:00:00") && !midnight::is_traded(instant, self.dataset);
-        Ok(Some((instant, !(is_midnight || self.times.lacks_time(text)))))
+        Ok(Some((
+            instant,
+            !(midnight::is_written(text, instant, self.dataset) || self.times.lacks_time(text)),
+        )))
     }
 
     fn note_doubts(&mut self) {

@@ -145,11 +145,8 @@ impl<'a> Scan<'a> {
     pub fn without_lead_in(&self, batch: &Batch, closes: &Closes) -> Vec<String> {
         let is_needed = batch.restarts && self.dataset.triggers.previous_close.is_some();
         let is_short = |own: &[Close]| own.partition_point(|close| close.session < self.session) < HISTORY;
-        closes
-            .iter()
-            .filter(|(_, own)| is_needed && is_short(own))
-            .map(|(symbol, _)| symbol.clone())
-            .collect()
+        let lacking = closes.iter().filter(|(_, own)| is_needed && is_short(own));
+        lacking.map(|(symbol, _)| symbol.clone()).collect()
     }
 
     pub fn feed(&mut self, batch: Batch, closes: &Closes) {

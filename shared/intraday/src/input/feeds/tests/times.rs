@@ -50,10 +50,11 @@ fn midnight_is_an_unknown_time_however_it_is_written() {
 }
 
 #[test]
-fn californias_midnight_is_unknown_outside_the_session_and_always_for_google_news() {
+fn californias_midnight_is_unknown_under_googles_link_or_in_its_form_outside_the_session() {
     for (zone, date, link, expected) in [
         ("America/New_York", "Thu, 03 Apr 2025 07:00:00 GMT", GOOGLE, "unknown"),
         ("America/New_York", "Fri, 03 Jan 2025 08:00:00 GMT", WIRE, "unknown"),
+        ("America/New_York", "Fri, 03 Jan 2025 09:00:00 +0100", WIRE, "08:00"),
         ("America/New_York", "Thu, 03 Apr 2025 08:00:00 GMT", GOOGLE, "08:00"),
         ("Asia/Dubai", "Thu, 03 Apr 2025 07:00:00 GMT", GOOGLE, "unknown"),
         ("Asia/Dubai", "Thu, 03 Apr 2025 07:00:00 GMT", WIRE, "07:00"),
