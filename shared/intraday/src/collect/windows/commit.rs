@@ -64,7 +64,7 @@ impl<A: ObjectWriter> Run<'_, A> {
         let bears_on_triggers = !minute.is_empty() || self.follows_bars(start).await?;
         let digest = bars::digest(&minute);
         let content =
-            &WindowContent { start, session_date, seen, changes, digest, minute, bears_on_triggers };
+            &WindowContent { start, session_date, seen, changes, minute, digest, bears_on_triggers };
         for _ in 0..TRIES_MAX {
             let artifact_key = self.write_bars(content).await?;
             match self.commit(content, artifact_key.as_deref()).await {
