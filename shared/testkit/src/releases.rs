@@ -10,6 +10,8 @@ use sqlx::{AssertSqlSafe, Connection, PgPool};
 pub const FIRST: &str = "ff18eb1-market";
 /// A service of 0.1.5 with workers and groups.
 pub const WITH_WORKERS: &str = "f768761-bank";
+/// The latest release, with parents and steps.
+pub const WITH_PARTS: &str = "d93f44a0-imports";
 
 /// Returns the text of a dump, such as [`FIRST`].
 pub fn dump(name: &str) -> String {

@@ -81,7 +81,8 @@ async fn run(db: &PgPool, script: Script) -> Result<Migrated, Error> {
 /// Returns the work of [`migrate`](crate::migrate) as one SQL statement, for a tool such as Flyway, Alembic, Prisma or Django.
 ///
 /// The statement applies whatever the database lacks, so the same text both installs and upgrades the outbox. It runs as one
-/// transaction, so an upgrade cannot build an index concurrently, and blocks writes to the table meanwhile.
+/// transaction, so an upgrade cannot build an index concurrently, and blocks writes to the table meanwhile. The functions that an
+/// upgrade makes obsolete stay until the next run.
 pub fn migration_sql() -> String {
     Script::new().upgrade(&MIGRATOR.iter().collect::<Vec<_>>()).renew().sql()
 }
@@ -143,6 +144,10 @@ async fn bring_up_to_date(
     session.run(script.renew()).await?;
     session.commit().await?;
     applied.extend(build_indexes(session, builder, pending.builds).await?);
+    if pending.revision {
+        // Each script first drops what the last upgrade has made obsolete.
+        session.run(Script::new()).await?;
+    }
 
     let mut warnings = Vec::new();
     warnings.extend(repair_indexes(session, db).await?);

@@ -1,9 +1,9 @@
 //! Builds the migrator's work as an SQL script, which the migrator either runs itself or prints for another tool.
 //!
 //! A script is a single `do` statement. So it is atomic in any tool, works through a transaction pooler, and needs no driver that
-//! can split statements. Running it again changes nothing. `outline.sql` declares the variables that the parts share:
+//! can split statements. It can be run again. `outline.sql` declares the variables that the parts share:
 //!
-//! 1. `owner.sql` finds the outbox and its owner.
+//! 1. `owner.sql` finds the outbox and its owner, and `obsolete.sql` drops the functions that the last upgrade has left.
 //! 2. `upgrade.sql` takes the owner's role, and changes the tables, functions and triggers, in that order.
 //! 3. The other parts restore what a dump or a move can lose: Citus's fence, roles, permissions, the sequences' values and the
 //!    size of the table `outbox`.
@@ -24,7 +24,13 @@ pub(super) struct Script {
 
 impl Script {
     pub fn new() -> Self {
-        Self { parts: vec![citus::check(), include_str!("owner.sql").to_owned()] }
+        Self {
+            parts: vec![
+                citus::check(),
+                include_str!("owner.sql").to_owned(),
+                include_str!("obsolete.sql").to_owned(),
+            ],
+        }
     }
 
     /// Lets the upgrade convert any number of jobs, although writers have to wait for that.

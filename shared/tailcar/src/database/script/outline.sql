@@ -1,4 +1,5 @@
--- Installs or upgrades the outbox in the schema tailcar_outbox. Running it again changes nothing.
+-- Installs or upgrades the outbox in the schema tailcar_outbox. Running it again drops the functions that an
+-- upgrade has made obsolete, and changes nothing else.
 do $tailcar$
 declare
     callers_path        constant text := current_setting('search_path');

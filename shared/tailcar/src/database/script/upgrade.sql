@@ -72,9 +72,29 @@ begin
     end if;
     execute format('create or replace function tailcar_revision() returns jsonb language sql stable return %L::jsonb', revision);
 @NEW_OBJECTS@
+    -- obsolete.sql drops these later. Trying it now shows whether one of the service's objects needs them.
     if retired <> '{}' then
-        execute format('drop function %s', array_to_string(retired::regprocedure[], ', '));
+        begin
+            execute format('drop function %s', array_to_string(retired::regprocedure[], ', '));
+            raise sqlstate 'TC000';
+        exception when sqlstate 'TC000' then
+            foreach renewal in array retired::regprocedure[]::text[] loop
+                execute format('comment on function %s is ''obsolete''', renewal);
+            end loop;
+        end;
     end if;
+    -- A former body may still call these, so each gets its name back, unless a call could then mean either it or its successor. One that
+    -- runs as its owner is where a host's call begins, which must not happen any more.
+    for renewal in
+        select format('alter function %s rename to %I', oid::regprocedure, replace(proname, '_retired', ''))
+          from pg_proc as former
+         where oid = any(retired) and not prosecdef
+           and not exists (select from pg_proc
+                            where pronamespace = former.pronamespace and proname || '_retired' = former.proname
+                              and pronargs - pronargdefaults <= former.pronargs and former.pronargs - former.pronargdefaults <= pronargs)
+    loop
+        execute renewal;
+    end loop;
 exception when dependent_objects_still_exist then
     get stacked diagnostics dependents = pg_exception_detail;
     raise dependent_objects_still_exist using message = format(

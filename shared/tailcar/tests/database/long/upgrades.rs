@@ -4,7 +4,7 @@ use sqlx::PgPool;
 use tailcar::database::migrate::require;
 use tailcar::{migrate, migration_sql};
 use testkit::number::whole;
-use testkit::releases::{FIRST, WITH_WORKERS, restore};
+use testkit::releases::{FIRST, WITH_PARTS, WITH_WORKERS, restore};
 
 use crate::database::fixtures::{enqueue, execute, refusal, session, texts};
 
@@ -161,4 +161,47 @@ async fn transaction_that_publishes_and_then_enqueues_commits_beside_an_upgrade(
 
     migrated.unwrap();
     assert_eq!(whole(&db, "select count(*) from job").await, 1);
+}
+
+/// Each of these calls has begun in 0.2's functions when the migrator replaces them.
+#[testkit::test(Empty)]
+async fn statements_that_wait_for_an_upgrade_succeed_after_it(db: PgPool) {
+    const CALLS: [&str; 9] = [
+        "tailcar_enqueue_job('ping')",
+        "tailcar_enqueue_job('ping', key => 'new', run_at => now())",
+        "tailcar_enqueue_job('ping', key => 'known')",
+        "tailcar_enqueue_in_group('acme', 'ping')",
+        r#"tailcar_enqueue('[{"job_type": "ping", "destination": "ping", "payload": {}, "identity": {"n": 1}}]')"#,
+        r#"tailcar_enqueue_parent('ping', '{}', 'top', '[{"job_type": "ping"}]')"#,
+        "tailcar_publish('audit', 'hello')",
+        "tailcar_cancel_job('ping', 'unwanted')",
+        "tailcar_reschedule_job('ping', 'late', now())",
+    ];
+    restore(&db, WITH_PARTS).await;
+    execute(&db, "select tailcar_outbox.tailcar_enqueue_job('ping', key => key) from unnest('{known, unwanted, late}'::text[]) as key").await;
+    // The migrator has locked the tables, and stops at its first new function until the calls wait.
+    let pause = "create function pause() returns event_trigger language plpgsql as 'begin perform pg_advisory_xact_lock(17); end';
+                 create event trigger pause on ddl_command_end when tag in ('CREATE FUNCTION') execute function pause()";
+    execute(&db, pause).await;
+    let gate = db.begin_with("begin; select pg_advisory_xact_lock(17)").await.unwrap();
+    let writers = sqlx::postgres::PgPoolOptions::new().connect_lazy_with((*db.connect_options()).clone());
+    let write = async {
+        session(&db, "wait_event = 'advisory'").await;
+        let calls = CALLS.map(|call| {
+            sqlx::raw_sql(sqlx::AssertSqlSafe(format!("select tailcar_outbox.{call}"))).execute(&writers)
+        });
+        let open_gate = async {
+            testkit::locks::wait_for_waiting(&db, i64::try_from(CALLS.len()).unwrap() + 1).await;
+            gate.rollback().await.unwrap();
+        };
+        tokio::join!(futures::future::join_all(calls), open_gate).0
+    };
+
+    let (migrated, outcomes) = tokio::join!(migrate(&db), write);
+
+    migrated.unwrap();
+    let failed: Vec<_> =
+        CALLS.iter().zip(outcomes).filter_map(|(call, outcome)| Some((call, outcome.err()?))).collect();
+    assert!(failed.is_empty(), "{failed:#?}");
+    assert_eq!(whole(&db, "select count(*) from pg_description where description = 'obsolete'").await, 0);
 }
