@@ -31,7 +31,9 @@ pub fn requiring_a_build(config: &str) -> Option<String> {
                 continue;
             }
             let header = format!("[{name}.{command}.parameters]");
-            changed = match changed.lines().find(|line| line.trim_start().starts_with(&header)) {
+            // Both are parsed, since a header may have spaces, quotes and a comment.
+            let table = header.parse::<toml::Table>().ok()?;
+            changed = match changed.lines().find(|line| line.parse().as_ref() == Ok(&table)) {
                 Some(line) => changed.replacen(line, &format!("{line}\n{}", BUILT_TEMPLATE.trim_end()), 1),
                 None => format!("{changed}\n{header}\n{BUILT_TEMPLATE}"),
             };
@@ -46,7 +48,7 @@ mod tests {
 
     #[test]
     fn each_environment_gets_the_built_template_unless_it_names_one() {
-        let old = "version = 0.1\n[default.deploy.parameters] # mine\nstack_name = 'shop'\n\
+        let old = "version = 0.1\n[ default.deploy.parameters ] # mine\nstack_name = 'shop'\n\
                    [staging.deploy.parameters]\nstack_name = 'staging'\n[own.global.parameters]\ntemplate_file = 'out.yaml'";
 
         let new = requiring_a_build(old).unwrap();

@@ -187,11 +187,8 @@ impl Init {
     ) -> Result<(), Error> {
         let path = self.template.with_file_name(samconfig::FILE);
         if path.exists() {
-            let names = |stack: &String| {
-                fs::read_to_string(&path)
-                    .is_ok_and(|text| text.contains(&format!("stack_name = \"{stack}\"")))
-            };
-            if stack.is_some_and(|stack| !names(&stack)) || !(self.template.exists() || self.force) {
+            let named = samconfig::parameter(&path, "stack_name");
+            if stack.is_some_and(|stack| named != Some(stack)) || !(self.template.exists() || self.force) {
                 return Err(format!(
                     "{} already specifies a stack, which a deploy would replace; nothing was written. \
                      Remove it, or choose another folder with --template jobs/template.yaml",
