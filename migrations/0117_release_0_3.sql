@@ -60,5 +60,33 @@ alter table tailcar_turn rename column has_steps to is_irreplaceable;
 alter table operator_action
     drop constraint operator_action_is_known,
     add constraint operator_action_is_known
-        check (action in ('REDRIVE', 'DISMISS', 'CANCEL', 'RUN_NOW', 'MOVE', 'PAUSE', 'RESUME', 'DELETE', 'COPY', 'LIMIT', 'RETENTION'))
+        check (action in ('REDRIVE', 'DISMISS', 'CANCEL', 'RUN_NOW', 'MOVE', 'SIGNAL', 'PAUSE', 'RESUME', 'DELETE', 'COPY', 'LIMIT',
+                          'RETENTION'))
         not valid;
+
+create table job_signal (
+    job_id     text collate "C" not null,
+    name       text collate "C" not null,
+    value      jsonb,
+    decided_at timestamptz not null default clock_timestamp(),
+    primary key (job_id, name)
+);
+
+alter table job_step
+    add column sleeps_in text collate "C",
+    add column awaits text collate "C",
+    add column times_out boolean not null default false;
+
+create index job_step_awaiting on job_step (sleeps_in) where awaits is not null;
+
+alter table job_part_note add column is_signal boolean not null default false;
+
+alter type tailcar_answer add attribute signals jsonb;
+
+alter table job add column has_started boolean;
+
+alter table job_death
+    add column lease_until timestamptz,
+    add column is_undone boolean not null default false;
+
+alter table tailcar_job_type add column has_undo_job boolean not null default false;

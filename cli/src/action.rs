@@ -33,6 +33,8 @@ pub enum Action {
     RunNow(WaitingJobs),
     /// Move unfinished jobs to the destination that their type has now. They keep their ids, keys and parts.
     Move(MisplacedJobs),
+    /// Send a job a signal, which wakes it if it is waiting for that.
+    Signal(Signalling),
     /// Permanently delete finished jobs, with their payloads, events and failures. This frees their keys.
     ///
     /// Requires the outbox owner's credentials, TAILCAR_DELETE_AND_COPY=enabled, or DeleteAndCopy in a stack's template.
@@ -66,6 +68,7 @@ impl Action {
             Self::Cancel(jobs) => jobs.order(wire::Action::Cancel, target).await?,
             Self::RunNow(jobs) => jobs.order(wire::Action::RunNow, target).await?,
             Self::Move(jobs) => jobs.order(target).await?,
+            Self::Signal(signalling) => signalling.order(target).await?,
             Self::Delete(deletion) => deletion.order(target).await?,
             Self::Copy(copying) => copying.order(target).await?,
             Self::Pause { lane, minutes, until_resumed } => {
@@ -159,7 +162,7 @@ pub struct WaitingJobs {
     /// Job ids or keys. Alternatively, use a filter such as --destination.
     #[arg(required_unless_present = "filter", conflicts_with = "filter")]
     jobs: Vec<String>,
-    /// Select jobs in this state. Cancelling by filter requires this or --parent. Only cancel takes `waiting`, for parents.
+    /// Select jobs in this state. Cancelling by filter requires this or --parent. Only cancel takes `waiting`.
     #[arg(long, group = "filter", value_parser = ["scheduled", "queued", "retrying", "waiting"])]
     state: Option<String>,
     #[command(flatten)]
@@ -204,6 +207,32 @@ impl MisplacedJobs {
         WaitingJobs { jobs: self.jobs, state: None, scope: self.scope, consent: self.consent }
             .order(wire::Action::Move, target)
             .await
+    }
+}
+
+#[derive(Args)]
+pub struct Signalling {
+    /// The job's id, id prefix or key.
+    job: String,
+    /// The signal's name, with any suffix, such as approval or approval:ada.
+    name: String,
+    /// Its value, as JSON.
+    #[arg(allow_negative_numbers = true)]
+    value: String,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+impl Signalling {
+    async fn order(self, target: &Target) -> Result<Order, Error> {
+        let job_ids = Some(by_name(target, &[self.job]).await?);
+        let selection = Request {
+            job_ids,
+            signal: Some(self.name),
+            payload: Some(self.value),
+            ..Request::new(wire::Action::Signal)
+        };
+        Ok(Order { selection, consent: self.confirmation.into(), rate: None })
     }
 }
 

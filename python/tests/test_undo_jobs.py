@@ -119,7 +119,7 @@ def test_redrive_withdraws_an_undo_job_that_has_not_started(tailcar_jobs, outbox
     assert (ORDER.state(outbox.db, "a"), shop.seen) == ("succeeded", [])
 
 
-def test_shared_follower_never_gets_a_checkpoint_as_another_originals_type(tailcar_jobs, outbox):
+def test_shared_follower_gets_each_checkpoint_as_the_type_of_its_original(tailcar_jobs, outbox):
     counts, names = JobType("counts", Work, checkpoint=int), JobType("names", Work, checkpoint=str)
     shop = Shop(tailcar_jobs, outbox, {ORDER: CHARGED, counts: 17, names: "ada"})
     for job_type, name in ((counts, ""), (names, ""), (ORDER, ""), (ORDER, "incurious")):
@@ -127,9 +127,7 @@ def test_shared_follower_never_gets_a_checkpoint_as_another_originals_type(tailc
 
     outcomes = shop.kit.run_queued()
 
-    assert (shop.seen, [each.state for each in outcomes]) == ([17, "ada"], ["succeeded", "succeeded", "retrying", "succeeded"])
-    assert "fits the types of several jobs" in str(outcomes[2].error)
-    assert outbox.value("select unrunnable_count from tailcar_outbox.outbox") == 1
+    assert (shop.seen, [each.state for each in outcomes]) == ([17, "ada", CHARGED], ["succeeded"] * 4)
 
 
 @dataclass

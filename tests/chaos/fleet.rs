@@ -3,7 +3,8 @@
 //! First they are only replaced, as in a deployment, which must repeat no call. Then they are also killed and frozen, and
 //! their database crashes. It runs after the other sites, whose crashes of the same server would blur the first part.
 //! A backup and a writer that commits late run beside both parts. Each worker must do a share of the jobs.
-//! They also send integration events, which are published just before each fault.
+//! Some jobs have parts, which run in steps and wait for each other's signals. The workers also send integration events,
+//! which are published just before each fault.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use system_tests::sandbox::Sandbox;
 use system_tests::servers::Servers;
 use system_tests::subject::in_some_group;
 use system_tests::workers::{Call, Credit, WITH_LEDGER, Workers};
-use system_tests::{Result, announcements};
+use system_tests::{Result, announcements, family, invariants};
 use tailcar::Payload;
 use tokio::time::{sleep, timeout};
 
@@ -72,6 +73,7 @@ pub async fn run(servers: &Servers, journal: &Journal, seed: u64, jobs: i64) -> 
         ("calls_repeated_by_sigterm", repeated_by_deploys),
         ("calls_not_made", calls - (shares.iter().sum::<i64>() - repeated)),
         ("not_applied_once", fleet.workers.wrongly_credited().await?),
+        ("steps_not_written_once", world.count(invariants::MISWRITTEN_STEPS).await?),
         ("beyond_their_limit", world.count("select count(*) from subject_excess").await?),
         ("idle_workers", shares.iter().filter(|share| **share < calls / SHARE_MIN).count().try_into()?),
     ];
@@ -105,6 +107,8 @@ impl<'a> Fleet<'a> {
         let mixed = (0..jobs).map(|number| {
             if number % 10 == 0 {
                 return ledger::booking(number);
+            } else if number % 50 == 1 {
+                return family::with_parts(Credit {}.into());
             }
             let call = Call { milliseconds: random.u64(..200) };
             if random.bool() {

@@ -1,18 +1,35 @@
-//! Test jobs that run in steps, have parts or return results.
+//! Test jobs that run in steps, wait for signals, have parts or return results.
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sqlx::{PgConnection, PgPool};
-use tailcar::{Failed, Job, JobRequest, JobType, Payload, Returns, Step, Steps};
+use tailcar::{Failed, Job, JobId, JobRequest, JobType, Payload, Returns, Signal, Step, Steps};
 
 use crate::subject::DESTINATION;
 
 /// The behaviour of a test job that has parts.
 pub const PARENT: &str = "parent";
 
+pub const GO: Signal<()> = Signal::new("go");
+/// No run lasts as long, so a signal that is lost leaves its job unfinished.
+const YEAR: Duration = Duration::from_hours(365 * 24);
+
 /// A part that commits two steps before its result. It has so many attempts that no fault ends it.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Long {
+    /// Its first step adds a part, which sends it [`GO`].
     adds_part: bool,
+    /// Its second step waits for [`GO`]. Otherwise that signal times out at once.
+    waits: bool,
+    /// The job to which its last step sends [`GO`].
+    answers: Option<JobId>,
+}
+
+/// A job that only a signal from outside lets finish.
+pub fn waiting(key: &str) -> JobRequest {
+    Long { waits: true, ..Long::default() }.key(key)
 }
 
 impl Payload for Long {
@@ -29,21 +46,26 @@ impl Returns for Long {
 
 /// Gives `parent` two parts, of which one has a part of its own and the other adds a third.
 pub fn with_parts(parent: JobRequest) -> JobRequest {
-    let part = |adds_part| JobRequest::from(Long { adds_part });
+    let part = |adds_part| JobRequest::from(Long { adds_part, waits: adds_part, answers: None });
     parent.parts([part(true), part(false).parts([part(false)])])
 }
 
 pub async fn run_step(tx: &mut PgConnection, job: Job<Long>) -> Result<Step<i32, i32>, Failed> {
     let (id, step) = (job.id().as_str(), job.checkpoint().unwrap_or(0));
     if step == 2 {
+        if let Some(waiting) = &job.payload.answers {
+            let _ = tailcar::signal(tx, waiting, GO, &()).await?;
+        }
         sqlx::query("insert into subject_effect values ($1)").bind(id).execute(tx).await?;
         return Ok(Step::Done(step));
     }
     sqlx::query("insert into subject_step values ($1, $2)").bind(id).bind(step).execute(&mut *tx).await?;
     if step == 0 && job.payload.adds_part {
-        tailcar::add_parts(tx, job.parent_id().ok_or("it is no part")?, [Long { adds_part: false }]).await?;
+        let part = Long { answers: Some(job.id().clone()), ..Long::default() };
+        tailcar::add_parts(tx, job.parent_id().ok_or("it is no part")?, [part]).await?;
     }
-    Ok(Step::Continue(step + 1))
+    let timeout = if job.payload.waits { YEAR } else { Duration::ZERO };
+    Ok(if step == 0 { Step::Continue(1) } else { Step::wait(2, GO, timeout) })
 }
 
 /// A job whose handler has no transaction, and returns a result.

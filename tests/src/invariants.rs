@@ -40,14 +40,14 @@ pub const UNMATCHED_DEATHS: &str = "select count(*) from subject_death \
          using (job_id, redrive_generation) \
    where subject_death.job_id is null or failure_jobs is distinct from 1";
 
+/// Counts the committed steps that have not written exactly one row, and the rows of other steps.
+pub const MISWRITTEN_STEPS: &str = "select count(*) from (select job_id, generate_series(0, step - 1) as step from job_step) as committed \
+    full join (select job_id, step, count(*) as rows from subject_step group by 1, 2) as written using (job_id, step) \
+   where committed.job_id is null or rows is distinct from 1";
+
 /// Further invariants for test jobs.
 const SUBJECT: [Invariant; 10] = [
-    (
-        "each committed step has written its row exactly once",
-        "select count(*) from (select job_id, generate_series(0, step - 1) as step from job_step) as committed \
-           full join (select job_id, step, count(*) as rows from subject_step group by 1, 2) as written using (job_id, step) \
-          where committed.job_id is null or rows is distinct from 1",
-    ),
+    ("each committed step has written its row exactly once", MISWRITTEN_STEPS),
     (
         "a job has its result exactly if it has succeeded",
         "select count(*) from jobs where job_type = 'long' and (result is not distinct from '2') <> (status = 'SUCCEEDED')",

@@ -76,6 +76,7 @@ async fn produce(arguments: &[&str]) -> Result<(), Failed> {
         ["cancel", name] => producer::cancel(db, name).await,
         ["cancel-parts", name] => producer::cancel_parts(db, name).await,
         ["reschedule", name] => producer::reschedule(db, name).await,
+        ["signal", name] => producer::signal(db, name).await,
         ["edit-schedules"] => producer::edit_schedules(db).await,
         ["tick"] => producer::tick(db).await,
         ["commit-then-send", name] => producer::commit_then_send(db, &sqs, queue, name).await,

@@ -52,6 +52,13 @@ pub async fn reschedule(db: &PgPool, name: &str) -> Result<(), Failed> {
     Ok(())
 }
 
+pub async fn signal(db: &PgPool, name: &str) -> Result<(), Failed> {
+    let mut tx = db.begin().await?;
+    let _ = family::Long::signal(&mut tx, name, family::GO, &()).await?;
+    tx.commit().fault_point("subject::commit").await?;
+    Ok(())
+}
+
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Tick(serde_json::Value);
 

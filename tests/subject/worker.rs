@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use sqlx::{PgConnection, PgPool};
-use system_tests::announcements;
 use system_tests::subject::{DESTINATION, limited_if_asked};
 use system_tests::workers::{
     BESIDE_STACK, BOOKINGS_A_SECOND, Booking, Call, Credit, Hanger, Killer, KillerFailed, LEASE, Payout,
     WITH_LEDGER,
 };
+use system_tests::{announcements, family};
 use tailcar::{Failed, Job, JobId, Limit, Payload, Pipeline, Worker};
 use tokio::time::sleep;
 
@@ -34,6 +34,7 @@ pub async fn run(calls: &str) -> Result<(), Failed> {
             .transaction(hang)
             .timeout(Hanger::TYPE.name, Duration::from_secs(1))
             .transaction(credit)
+            .transaction(family::run_step)
             .leave_to_workers(DESTINATION)
             .event_queue(announcements::QUEUE)
     };

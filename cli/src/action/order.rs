@@ -160,6 +160,7 @@ impl Order {
             why: self.consent.confirmation.why.clone(),
             rate_per_second: self.rate,
             payload: self.selection.payload.clone(),
+            signal: self.selection.signal.clone(),
             ..Request::new(preview.action)
         };
         let report = act_and_print_notes(target, &request).await?;
@@ -212,6 +213,7 @@ fn refuses_nothing(preview: &Report) -> bool {
         Outcome::ParentCancelled,
         Outcome::WaitsForParts,
         Outcome::UnknownType,
+        Outcome::Undone,
     ];
     refusals.into_iter().all(|outcome| preview.with(outcome).is_empty())
         && (preview.action != Action::Move || preview.with(Outcome::NotWaiting).is_empty())

@@ -120,6 +120,9 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
     let (row, state) = (&seen["job"], seen.get("state").unwrap_or(&seen["job"]["status"]));
     let turn = Turn::deserialize(&seen["turn"]).ok();
     let death = row["death"].is_object().then(|| linked(&row["death"], "reason"));
+    let is_undo = |other: &Value| other["is_undo"] == true;
+    let (undo_jobs, failure_jobs): (Vec<_>, Vec<_>) =
+        items(&seen["failure_jobs"]).iter().cloned().partition(is_undo);
     let job = json!({
         "id": row["job_id"], "type": row["job_type"], "key": row["job_key"], "destination": row["destination"],
         "group": row["group_name"].as_str().filter(|name| !name.is_empty()), "state": state,
@@ -133,7 +136,9 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         "reason": row["dead_reason"], "attempts": row["attempt_count"], "created_at": row["created_at"],
         "due_at": row["finished_at"].is_null().then_some(&row["next_attempt_at"]), "started_at": seen["started_at"],
         "finished_at": row["finished_at"], "ran_ms": row["ran_ms"], "copied_to": all_linked(&seen["copies"]),
-        "failure_job": all_linked(&seen["failure_jobs"]), "failure_job_of": death,
+        "failure_job": all_linked(&failure_jobs.into()), "failure_job_of": death.as_ref().filter(|_| !is_undo(&row["death"])),
+        "undo_job": all_linked(&undo_jobs.into()), "undo_job_of": death.as_ref().filter(|_| is_undo(&row["death"])),
+        "undone": (seen["is_undone"] == true).then_some("yes, so it never runs again"), "signals": signals(&seen["signals"]),
         "payload": row["payload"].as_str().map(shortened), "checkpoint": seen["step"]["checkpoint"].as_str().map(shortened),
         "result": row["result"].as_str().map(shortened),
     });
@@ -146,6 +151,18 @@ pub fn job(seen: &Value, pause: Option<&Value>) -> String {
         .flatten()
         .collect::<Vec<_>>()
         .join("\n\n")
+}
+
+/// Formats a job's decided signals, as in `approval: true, payment: timed out`.
+fn signals(signals: &Value) -> Option<String> {
+    let shown = items(signals).iter().map(|signal| {
+        format!(
+            "{}: {}",
+            cell("name", &signal["name"]),
+            signal["value"].as_str().map_or("timed out".to_owned(), shortened)
+        )
+    });
+    Some(shown.collect::<Vec<_>>().join(", ")).filter(|shown| !shown.is_empty())
 }
 
 /// Formats a job's progress, as in `3200 of 5000 (64%)`.

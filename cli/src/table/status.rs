@@ -28,7 +28,19 @@ pub fn status(now: &Value) -> String {
     let destinations = items(&now["destinations"]).iter().map(with_caps).collect();
     parts.push(table(&destinations, &columns, "No destination has been used yet."));
     parts.extend(items(&now["destinations"]).iter().filter_map(|each| large_backlog(each, &now["read_at"])));
+    parts.extend(items(&now["destinations"]).iter().filter_map(next_wait));
     parts.join("\n\n")
+}
+
+/// Returns a sentence about the job of a destination whose sleep or wait for a signal ends first.
+fn next_wait(destination: &Value) -> Option<String> {
+    let wait = Some(&destination["next_wait"]).filter(|wait| wait.is_object())?;
+    let [id, job_type, signal, until] =
+        ["job_id", "job_type", "signal", "until"].map(|field| cell(field, &wait[field]));
+    let does =
+        if wait["signal"].is_null() { "sleeps".to_owned() } else { format!("waits for the signal {signal}") };
+    let name = cell("name", &destination["destination"]);
+    Some(format!("The next wait to end in {name}: the {job_type} job {id} {does} until {until}."))
 }
 
 /// Returns a sentence with the last measured size of a destination's backlog, if the table cannot show that size because its

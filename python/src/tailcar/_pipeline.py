@@ -30,7 +30,7 @@ C = TypeVar("C")
 Db = TypeVar("Db")
 AsyncDb = TypeVar("AsyncDb")
 
-PROTOCOL = 10
+PROTOCOL = 11
 """The version of the pipeline's description and of a worker's messages. It must equal the CLI's `foreign::PROTOCOL`."""
 
 # This keeps a handler's own type through its decorator, so that a test can call it, await it, or pass an optional argument.

@@ -56,6 +56,8 @@ CREATE TABLE job (
     former_parent_id text COLLATE "C",
     -- True for a part that has taken its parent's group, and otherwise null.
     has_inherited_group boolean,
+    -- It is set when a job that has had an attempt is revived or moved, which resets its counts.
+    has_started boolean,
     CONSTRAINT job_pkey PRIMARY KEY (job_id)
 ) WITH (autovacuum_vacuum_threshold=1000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_scale_factor=0.1);
 

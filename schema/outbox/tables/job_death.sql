@@ -32,6 +32,10 @@ CREATE TABLE job_death (
     parent_id text COLLATE "C",
     -- Whether the job was cancelled because its parent was, so that restoring the parent restores it.
     is_cancelled_with_parent boolean NOT NULL DEFAULT false,
+    -- If a running attempt was cancelled, its lease would have ended then. The undo job waits for that.
+    lease_until timestamp with time zone,
+    -- Its undo job has been claimed, so it never runs again.
+    is_undone boolean NOT NULL DEFAULT false,
     CONSTRAINT job_death_pkey PRIMARY KEY (job_id)
 ) WITH (autovacuum_vacuum_threshold=1000, autovacuum_vacuum_scale_factor=0.1, autovacuum_vacuum_cost_delay=0);
 

@@ -17,6 +17,8 @@ CREATE TABLE job_part_note (
     size_done bigint NOT NULL DEFAULT 0,
     -- The transaction that wrote the note, by which a bookmark finds the new ones.
     noted_by xid8 NOT NULL DEFAULT pg_current_xact_id(),
+    -- Such a note counts no part. It asks admission to look whether the job `parent_id` has the signal that it waits for.
+    is_signal boolean NOT NULL DEFAULT false,
     CONSTRAINT job_part_note_pkey PRIMARY KEY (destination, parent_id, noted_by, note_id)
 ) WITH (autovacuum_vacuum_threshold=1000, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_cost_delay=0);
 

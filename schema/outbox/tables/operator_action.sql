@@ -18,8 +18,8 @@ CREATE TABLE operator_action (
     acted_at timestamp with time zone NOT NULL DEFAULT now(),
     CONSTRAINT operator_action_pkey PRIMARY KEY (action_id),
     CONSTRAINT operator_action_is_known
-        CHECK (action = ANY (ARRAY['REDRIVE'::text, 'DISMISS'::text, 'CANCEL'::text, 'RUN_NOW'::text, 'MOVE'::text, 'PAUSE'::text,
-        'RESUME'::text, 'DELETE'::text, 'COPY'::text, 'LIMIT'::text, 'RETENTION'::text])) NOT VALID,
+        CHECK (action = ANY (ARRAY['REDRIVE'::text, 'DISMISS'::text, 'CANCEL'::text, 'RUN_NOW'::text, 'MOVE'::text, 'SIGNAL'::text,
+        'PAUSE'::text, 'RESUME'::text, 'DELETE'::text, 'COPY'::text, 'LIMIT'::text, 'RETENTION'::text])) NOT VALID,
     CONSTRAINT operator_action_who_not_empty CHECK (who <> ''::text),
     CONSTRAINT operator_action_why_not_empty CHECK (why <> ''::text)
 );

@@ -18,5 +18,7 @@ CREATE TABLE tailcar_job_type (
     held_until timestamp with time zone NOT NULL,
     -- The type of the job that is enqueued when a job of this type dies.
     failure_job_type text COLLATE "C",
+    -- Whether its failure job is an undo job.
+    has_undo_job boolean NOT NULL DEFAULT false,
     CONSTRAINT tailcar_job_type_pkey PRIMARY KEY (job_type)
 );

@@ -37,5 +37,6 @@ CREATE TYPE tailcar_answer AS (
     step integer,
     checkpoint jsonb,
     parts jsonb,
-    needs text
+    needs text,
+    signals jsonb
 );

@@ -92,7 +92,7 @@ impl<H: Handler> HandlerKit<H> {
 
     /// Delivers the job's message once, and returns the job's status afterwards. A job with steps takes one of them.
     ///
-    /// The job runs even if it is not due yet, or if an earlier claim still holds it. It does not run while its destination (its
+    /// The job runs even if it is not due yet, or if an earlier claim still holds it. A wait for a signal ends. It does not run while its destination (its
     /// queue) is paused, as after a handler has returned `Failure::Busy`.
     pub async fn deliver(&self, job: &JobId) -> JobStatus {
         self.let_time_pass(job).await;
@@ -138,11 +138,13 @@ impl<H: Handler> HandlerKit<H> {
 
     /// Like [`deliver_all`](Self::deliver_all), with up to `size` messages in a batch.
     pub async fn deliver_all_in_batches(&self, size: usize) -> usize {
+        self.admit().await;
         let mut left = self.unfinished().await;
         loop {
             for batch in left.chunks(size) {
                 self.deliver_batch(&batch.iter().map(|(job, _)| job.clone()).collect::<Vec<_>>()).await;
             }
+            self.admit().await;
             let still = self.unfinished().await;
             if still.is_empty() || still == left {
                 return still.len();
@@ -232,7 +234,7 @@ impl<H: Handler> HandlerKit<H> {
         .unwrap();
         sqlx::query(
             "update tailcar_outbox.outbox set next_attempt_at = now(), is_parked = false, enqueued_at = least(enqueued_at, now())
-              where job_id = $1 and status in ('PENDING', 'RETRY')",
+              where job_id = $1 and status <> 'CLAIMED'",
         )
         .bind(job.as_str())
         .execute(&self.db)
@@ -245,7 +247,7 @@ impl<H: Handler> HandlerKit<H> {
         let rows: Vec<(String, [i32; 2])> = sqlx::query_as(
             "select job_id, array[step, attempt_count] from tailcar_outbox.outbox
               where destination = $1 and job_type = coalesce($2, job_type)
-                and (status <> 'PENDING' or next_attempt_at <= now())
+                and (status in ('CLAIMED', 'RETRY') or next_attempt_at <= now())
               order by enqueued_at, job_id",
         )
         .bind(self.handler().job_type().destination)

@@ -53,6 +53,8 @@
 //! | cancel or reschedule a job, or look up its state | [`Payload::cancel`], [`Payload::reschedule`], [`Payload::state`] |
 //! | return a result, and read it or wait for it | [`Returns`], [`Payload::status`], [`Payload::wait_for`] |
 //! | run a long job in steps | [`Steps`], [`Step`] |
+//! | sleep, or wait for an answer | [`Step::wait`], [`Signal`], [`Payload::signal`] |
+//! | take back the work of a job that fails | [`Undoable`] |
 //! | run a job after many others | [`JobRequest::parts`] |
 //! | say whether and when to try again | [`JobType::retry_for`], [`Failure`] |
 //! | call another service and write rows in one job | [`prepare_and_apply`] |
@@ -106,7 +108,7 @@ pub use database::migrate::{Migrated, install as migrate, migration_sql};
 /// *(feature `worker`)*
 #[cfg(feature = "_engine")]
 pub use handler::{
-    ExternalHandler, Failure, FinishMode, Handler, Hook, Isolation, Job, Step, StopSignal, external,
+    ExternalHandler, Failure, FinishMode, Handler, Hook, Isolation, Job, Step, StopSignal, Wait, external,
     prepare_and_apply, transaction, with_output,
 };
 pub use job::identity::NotAJobId;
@@ -115,9 +117,9 @@ pub use job::{
     Backoff, Cancellation, Conflict, DeadReason, Death, Difference, Enqueued, EnqueuedJob, Error, EventId,
     Identity, InvalidJob, InvalidSchedule, JobId, JobRequest, JobState, JobStatus, JobType, Limit,
     ListedPart, NewEvent, NewJob, OUTPUT_BYTES_MAX, PAYLOAD_BYTES_MAX, Part, PartCounts, Payload, Progress,
-    Rescheduling, Returns, ScheduleChange, Statement, Status, Steps, StoredSchedule, WindowRef, add_parts,
-    cancel, cancel_parts, enqueue, enqueue_all, enqueue_one, job_state, job_status, list_parts, publish,
-    publish_traced, reschedule, wait_for_job, wake,
+    Rescheduling, Returns, ScheduleChange, Signal, Signalled, Statement, Status, Steps, StoredSchedule, Undo,
+    Undoable, WindowRef, add_parts, cancel, cancel_parts, enqueue, enqueue_all, enqueue_one, job_state,
+    job_status, list_parts, publish, publish_traced, reschedule, signal, wait_for_job, wake,
 };
 /// *(feature `lambda`)*
 #[cfg(feature = "lambda")]

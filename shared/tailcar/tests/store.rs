@@ -16,5 +16,6 @@ mod receive;
 mod relay;
 mod repair;
 mod schedules;
+mod signals;
 mod steps;
 mod worker;

@@ -35,13 +35,18 @@ select job_id || ' has wrong counts of its parts'
                       where parent_id = parent.job_id) as found (unfinished, holding)
  where counted.unfinished <> found.unfinished or released_at is null and counted.holding <> found.holding
  union all
+select job_id || ' is gone, but has a signal' from job_signal left join job using (job_id) where job.job_id is null
+ union all
 select job_id || ' is in the outbox before its release' from outbox join job_parent using (job_id) where released_at is null
  union all
 select job_id || ' breaks the rule: ' || rule
   from outbox
   join job using (job_id)
  cross join lateral (values
-       ('its status is known', status in ('PENDING', 'CLAIMED', 'RETRY')),
+       ('its status is known', status in ('PENDING', 'CLAIMED', 'RETRY', 'SLEEPING')),
+       ('it sleeps where its step says', (status = 'SLEEPING')
+                                         = exists (select from job_step where job_id = job.job_id and sleeps_in = job.destination)),
+       ('a sleeping job has had no attempt', status <> 'SLEEPING' or attempt_count = 0),
        ('only a claim has a holder', (status = 'CLAIMED') = (claimed_by is not null)),
        ('only a claim has a lease', (status = 'CLAIMED') = (lease_until is not null)),
        ('its attempts are in range', attempt_count between (status = 'CLAIMED')::integer and max_attempts),

@@ -57,6 +57,7 @@ pub enum Case {
     Cancel,
     RunNow,
     Move,
+    Signal,
     Delete,
     Copy,
     Pause,
@@ -64,6 +65,7 @@ pub enum Case {
     Canceller,
     CancellerOfParts,
     Rescheduler,
+    Signaller,
     Scheduler,
     SchedulerWaking,
     ScheduleEditor,
@@ -73,7 +75,7 @@ pub enum Case {
 }
 
 impl Case {
-    pub const ALL: [Self; 58] = [
+    pub const ALL: [Self; 60] = [
         Self::Producer,
         Self::ProducerAgain,
         Self::ProducerOfParts,
@@ -119,6 +121,7 @@ impl Case {
         Self::Cancel,
         Self::RunNow,
         Self::Move,
+        Self::Signal,
         Self::Delete,
         Self::Copy,
         Self::Pause,
@@ -126,6 +129,7 @@ impl Case {
         Self::Canceller,
         Self::CancellerOfParts,
         Self::Rescheduler,
+        Self::Signaller,
         Self::Scheduler,
         Self::SchedulerWaking,
         Self::ScheduleEditor,
@@ -183,6 +187,8 @@ impl Case {
             Self::Cancel => "points: operator, cancel",
             Self::RunNow => "points: operator, run now",
             Self::Move => "points: operator, moving a family",
+            Self::Signal => "points: operator, signal",
+            Self::Signaller => "points: producer, signalling",
             Self::Delete => "points: operator, delete",
             Self::Copy => "points: operator, copy",
             Self::Pause => "points: operator, pause",
@@ -207,6 +213,7 @@ impl Case {
             | Self::Canceller
             | Self::CancellerOfParts
             | Self::Rescheduler
+            | Self::Signaller
             | Self::Scheduler
             | Self::SchedulerWaking
             | Self::ScheduleEditor => "subject",
@@ -248,6 +255,7 @@ impl Case {
             | Self::Cancel
             | Self::RunNow
             | Self::Move
+            | Self::Signal
             | Self::Delete
             | Self::Copy
             | Self::Pause

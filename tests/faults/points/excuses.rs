@@ -33,7 +33,7 @@ pub const NOT_PASSED: &[Excuse] = &[
         reason: "only reads",
         points: "backend::committing backend::gone backend::has_left filter::unsent_events filter::waiting_parents inspect::job
                  lookup::job_state pages::answer::finality pages::bars::read pages::news::mentions pages::news::read
-                 pages::overview::largest_moves pages::quotes::last_closes pages::services::warning pages::session::read
+                 pages::overview::largest_moves pages::services::warning pages::session::read
                  pages::sources::failing pages::triggers::read parts::limits_groups parts::transaction_id permission::is_owner
                  pipeline::action pipeline::actions pipeline::backlogs pipeline::blocked_groups pipeline::caught_up_at pipeline::causes
                  pipeline::disagreements pipeline::done_by_copies pipeline::events pipeline::facts pipeline::failing_queues
@@ -42,12 +42,12 @@ pub const NOT_PASSED: &[Excuse] = &[
                  pipeline::lock pipeline::named_events pipeline::named_parents pipeline::now pipeline::oldest_snapshot pipeline::parents
                  pipeline::pause_reasons pipeline::quarantine pipeline::recently_quarantined pipeline::removed_destinations pipeline::retrying
                  pipeline::running pipeline::schedules pipeline::search_range pipeline::server pipeline::successes pipeline::throughput
-                 pipeline::troubled_schedules pipeline::type_counts pipeline::type_coverage pipeline::troubled_parents pipeline::circling status::list_parts
+                 pipeline::troubled_schedules pipeline::type_counts pipeline::type_coverage pipeline::troubled_parents pipeline::circling pipeline::next_waits status::list_parts
                  pipeline::worker_destinations pipeline::workers poller::long_poll released::groups select::dismissed unrepeatable::jobs",
     },
     Excuse {
         reason: "only reads, for a preview",
-        points: "parents::about_parts parents::about_release",
+        points: "long_work::affected parents::about_parts parents::about_release",
     },
     Excuse {
         reason: "only reads: no lock is held and nothing has changed while a source is fetched",
@@ -96,7 +96,7 @@ pub const NOT_PASSED: &[Excuse] = &[
         points: "explanation::gather::former_names price::night::extremes",
     },
     Excuse {
-        reason: "only reads, and only after a halt in trading",
+        reason: "only reads, for a page or after a halt in trading",
         points: "explain::closes::last_before",
     },
     Excuse {
@@ -133,7 +133,7 @@ pub const NOT_PASSED: &[Excuse] = &[
     },
     Excuse {
         reason: "no model is configured there; each statement is one transaction, and the pipeline's own tests end between them",
-        points: "model::rows::keep model::rows::known model::rows::release model::rows::reserve",
+        points: "model::rows::known model::rows::reserve model::rows::settle",
     },
     Excuse {
         reason: "the calls at a chat server and through Converse, and no model is configured there",
@@ -142,10 +142,6 @@ pub const NOT_PASSED: &[Excuse] = &[
     Excuse {
         reason: "no model is configured there; the pipeline's own test of order kills these jobs before they commit",
         points: "explain::choice::end_round explain::choice::items explain::choice::lock",
-    },
-    Excuse {
-        reason: "only reads, and only with a model",
-        points: "explain::revise::moved",
     },
     Excuse {
         reason: "only takes a lock, and only for extended hours",

@@ -178,6 +178,7 @@ impl<'a> Subjects<'a> {
             Case::CancellerOfParts => vec!["cancel-parts", name.as_str()],
             Case::ProducerOfParts => vec!["enqueue", name.as_str(), family::PARENT, "2"],
             Case::Rescheduler => vec!["reschedule", name.as_str()],
+            Case::Signaller => vec!["signal", name.as_str()],
             Case::Scheduler | Case::SchedulerWaking => vec!["tick"],
             Case::ScheduleEditor => vec!["edit-schedules"],
             _ => vec!["enqueue", name.as_str(), "succeed", "2"],
@@ -229,7 +230,10 @@ impl<'a> Subjects<'a> {
         if self.case.has_market() {
             self.collect(functions).await?;
         }
-        if matches!(self.case, Case::Cancel | Case::RunNow | Case::Move | Case::Resume | Case::Receiver) {
+        if matches!(
+            self.case,
+            Case::Cancel | Case::RunNow | Case::Move | Case::Signal | Case::Resume | Case::Receiver
+        ) {
             // Nothing else ends the wait of their jobs.
             self.again(functions, false).await?;
         }
@@ -298,6 +302,10 @@ impl<'a> Subjects<'a> {
             }
             Case::Move => {
                 return json!({ "action": "move", "filter": { "destination": "misnamed" }, "who": "faults", "why": "test" });
+            }
+            Case::Signal => {
+                let job_ids = [family::waiting(&self.name()).id()];
+                return json!({ "action": "signal", "job_ids": job_ids, "signal": "go", "payload": "null", "who": "faults", "why": "test" });
             }
             Case::Pause => {
                 return json!({ "action": "pause", "destination": "news", "seconds": 60, "who": "faults", "why": "test" });

@@ -10,7 +10,6 @@ from typing import Any, TypeVar
 
 from .._enqueuing.job_type import JobType
 from .._enqueuing.status import Parts
-from .._enqueuing.value import ValueCodec, comparable
 from .._errors import PayloadError
 from .handler import Death, Job
 
@@ -83,7 +82,7 @@ class Claim:
         """`originals` are the types whose failure jobs or undo jobs have this type."""
         job = self._with(job_type._codec.unpack(self.payload, self.unset_fields))
         if job.death:
-            job = replace(job, death=_typed(job.death, self.death or {}, (each._checkpoint for each in originals)))
+            job = replace(job, death=_typed(job.death, self.death or {}, originals))
         if not self.step:
             return job
         # A handler that does not read the checkpoint would do the job's steps again.
@@ -132,20 +131,14 @@ def read_death(fields: dict[str, Any] | None) -> Death | None:
     return Death(fields["job_id"], fields["reason"], fields["error"], fields.get("checkpoint")) if fields else None
 
 
-def _typed(death: Death, fields: dict[str, Any], codecs: Iterable[ValueCodec[Any] | None]) -> Death:
-    """Decodes the dead job's checkpoint. That may fail without harm, since many failure jobs never ask for it.
-
-    A death does not name its job's type. So if several types share a failure job, all that can read the checkpoint must agree.
-    """
+def _typed(death: Death, fields: dict[str, Any], originals: Iterable[JobType[Any, Any, Any]]) -> Death:
+    """Decodes the dead job's checkpoint. That may fail without harm, since many failure jobs never ask for it."""
     if "checkpoint" not in fields:
         return death
-    values, faults = [], []
-    for codec in filter(None, codecs):
+    why = "this release declares no type for it"
+    if codec := next((each._checkpoint for each in originals if each.name == fields["job_type"]), None):
         try:
-            values.append(codec.decode(json.dumps(fields["checkpoint"])))
+            return replace(death, _checkpoint=codec.decode(json.dumps(fields["checkpoint"])))
         except PayloadError as error:
-            faults.append(str(error))
-    if values and all(comparable(value) == comparable(values[0]) for value in values):
-        return replace(death, _checkpoint=values[0])
-    why = "it fits the types of several jobs: give each its own failure job or undo job" if values else "; ".join(faults)
-    return replace(death, _why_unreadable=f"cannot read the dead job's checkpoint: {why or 'this release declares no type for it'}")
+            why = str(error)
+    return replace(death, _why_unreadable=f"cannot read the dead job's checkpoint: {why}")

@@ -7,6 +7,7 @@ CREATE OR REPLACE FUNCTION tailcar_claim(
     lease interval,
     job_types text[] DEFAULT NULL::text[],
     checkpoint_types text[] DEFAULT '{}'::text[],
+    supports text[] DEFAULT '{}'::text[],
     OUT action text,
     OUT job_id text,
     OUT token uuid,
@@ -28,12 +29,22 @@ declare
     asked    constant record := tailcar_read_message(message);
     answered tailcar_answer;
     has_handler boolean;
+    unsupported text;
 begin
     if lease not between interval '1 microsecond' and interval '1 day' then
         raise invalid_parameter_value using message = 'lease must be greater than zero and at most one day';
     end if;
     answered := tailcar_claim_job(destination, asked.job_id, asked.generation, lease, true);
     job_id := asked.job_id;
+    has_handler := (answered.job_type <> all(job_types)) is not true;
+    -- A consumer that does not read the checkpoint would do the job's steps again, and one that reads no signal would miss its answer.
+    unsupported := case
+        when not has_handler then pg_catalog.format('the pipeline has no handler for %s jobs in %s', answered.job_type, destination)
+        when answered.step > 0 and answered.job_type <> all(checkpoint_types)
+            then pg_catalog.format('the job has a checkpoint, but this release declares none for %s', answered.job_type)
+        when answered.signals is not null and 'signals' <> all(supports) then 'the job has a signal, but this release supports none'
+        when answered.death ? 'is_undo' and 'undo' <> all(supports) then 'the job is an undo job, but this release supports none'
+    end;
 
     if answered.answer = 'early' then
         -- The job gets another message when it is due, so this one can be deleted. An early job can already be overdue, for example
@@ -51,15 +62,9 @@ begin
     elsif answered.job_type = 'tailcar-smoke' then
         perform tailcar_complete_or_fail(answered.job_id, answered.claimed_by, null);
         action := 'DELETE';
-    -- A consumer that does not read the checkpoint would do the job's steps again.
-    elsif answered.job_type <> all(job_types) or answered.step > 0 and answered.job_type <> all(checkpoint_types) then
-        has_handler := (answered.job_type <> all(job_types)) is not true;
-        action := (tailcar_fail(
-            answered.job_id, answered.claimed_by, 'unrunnable',
-            case when has_handler then pg_catalog.format('the job has a checkpoint, but this release declares none for %s', answered.job_type)
-                 else pg_catalog.format('the pipeline has no handler for %s jobs in %s', answered.job_type, destination)
-            end,
-            reason => case when not has_handler then 'UNKNOWN_JOB_TYPE' end)).action;
+    elsif unsupported is not null then
+        action := (tailcar_fail(answered.job_id, answered.claimed_by, 'unrunnable', unsupported,
+                                reason => case when not has_handler then 'UNKNOWN_JOB_TYPE' end)).action;
         select known.dead_reason, known.last_error into answered.dead_reason, answered.last_error
           from tailcar_job_detail as known
          where known.job_id = asked.job_id;
@@ -72,6 +77,6 @@ begin
         'job_type', answered.job_type, 'group', answered.group_name, 'trace_header', answered.trace_header,
         'dead_reason', answered.dead_reason, 'last_error', answered.last_error, 'death', answered.death,
         'unset_fields', answered.unset_fields, 'parent_id', answered.parent_id, 'step', answered.step, 'checkpoint', answered.checkpoint,
-        'parts', answered.parts)::text, true);
+        'parts', answered.parts, 'signals', answered.signals)::text, true);
 end
 $function$;

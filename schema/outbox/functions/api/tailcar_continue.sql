@@ -5,7 +5,10 @@ CREATE OR REPLACE FUNCTION tailcar_continue(
     token uuid,
     checkpoint jsonb,
     done bigint DEFAULT NULL::bigint,
-    total bigint DEFAULT NULL::bigint
+    total bigint DEFAULT NULL::bigint,
+    wait_for text DEFAULT NULL::text,
+    sleep interval DEFAULT NULL::interval,
+    timeout interval DEFAULT NULL::interval
 )
  RETURNS void
  LANGUAGE plpgsql
@@ -16,6 +19,8 @@ begin
     if checkpoint is null then
         raise invalid_parameter_value using message = 'checkpoint is missing';
     end if;
-    perform tailcar_finish_with(job_id, token, jsonb_build_object('checkpoint', checkpoint, 'done', done, 'total', total));
+    perform tailcar_finish_with(job_id, token, jsonb_build_object(
+        'checkpoint', checkpoint, 'done', done, 'total', total,
+        'wait_for', wait_for, 'sleep', extract(epoch from sleep), 'timeout', extract(epoch from timeout)));
 end
 $function$;

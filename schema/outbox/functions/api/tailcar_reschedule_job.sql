@@ -1,6 +1,6 @@
 -- Sets a new time for a waiting or cancelled job to run, in the caller's transaction, and restores all of its attempts. The outcome
 -- is RESCHEDULED, TOO_LATE or UNKNOWN, and `was` is the state that the job was in. A parent still waits for its parts, and a cancelled
--- one gets them back.
+-- one gets them back. For a job that sleeps or waits for a signal, the time is the new end of that wait.
 CREATE OR REPLACE FUNCTION tailcar_reschedule_job(job_id text, run_at timestamp with time zone, OUT outcome text, OUT was text)
  RETURNS record
  LANGUAGE plpgsql
@@ -40,8 +40,9 @@ begin
     due_at := coalesce(tailcar_due_at(run_at), clock_timestamp());
     -- A job that is running, has succeeded or is dead cannot be rescheduled. Neither can a job that was cancelled during its only
     -- attempt: its handler may have kept running, and a job with a single attempt must not start twice. Nor can a
-    -- part whose parent no longer waits for it.
+    -- job that was undone, or a part whose parent no longer waits for it.
     if was in ('running', 'succeeded', 'dead') or (known.max_attempts, known.attempt_count) = (1, 1)
+       or (select is_undone from job_death where job_death.job_id = id)
        or known.parent_id is not null and not tailcar_hold_parent(known.parent_id) then
         outcome := 'TOO_LATE';
         return;
@@ -55,7 +56,12 @@ begin
          where outbox.job_id = id;
         perform tailcar_park_jobs(array[id]) where known.turn_group is not null and due_at > clock_timestamp();
     else
-        perform tailcar_cancel(id, by_service => true);
+        -- The job only passes through job_death, so it gets no undo job.
+        with ended as (
+            delete from outbox where outbox.job_id = id
+            returning tailcar_death_of(outbox, 'CANCELLED', null, true, false, clock_timestamp()) as death
+        )
+        insert into job_death select (death).* from ended;
         perform tailcar_revive(id, due_at, due_at);
     end if;
 end

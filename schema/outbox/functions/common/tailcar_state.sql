@@ -10,6 +10,7 @@ CREATE OR REPLACE FUNCTION tailcar_state(
  STABLE PARALLEL SAFE
     return case status
                when 'PENDING' then case when enqueued_at > statement_timestamp() then 'scheduled' else 'queued' end
+               when 'SLEEPING' then case when enqueued_at > statement_timestamp() then 'waiting' else 'queued' end
                when 'WAITING' then 'waiting'
                when 'CLAIMED' then 'running'
                when 'RETRY' then 'retrying'

@@ -12,7 +12,10 @@ AS $function$
            request.artifact_key, request.artifact_offset, request.artifact_length,
            request.dataset, request.window_start, request.window_generation, request.death, state.parent_id, state.step,
            case when answer = 'won' and state.step > 0 then tailcar_checkpoint_of(state.job_id) end,
-           case when answer = 'won' and state.is_parent then tailcar_parts_of(state.job_id) end, null
+           case when answer = 'won' and state.is_parent then tailcar_parts_of(state.job_id) end, null,
+           case when answer = 'won' and (select true from job_signal where job_id = state.job_id limit 1)
+                then tailcar_signals_of(state.job_id)
+           end
       from (select) as always
       left join (select * from job where answer = 'won' and job_id = state.job_id offset 0) as request on true
 $function$;

@@ -107,7 +107,12 @@ begin
         else 'won'
     end;
 
-    if result.answer = 'won' then
+    if result.answer = 'won' and (its.is_failure_job and not tailcar_begin_undo(id) or its.status = 'SLEEPING' and not tailcar_end_wait(id))
+    then
+        -- An open transaction may be about to redrive the original, or to send the signal.
+        perform tailcar_resend(array[id], array[now() + interval '1 second']);
+        result.answer := 'in_outbox';
+    elsif result.answer = 'won' then
         if its.status = 'CLAIMED' then
             perform tailcar_keep_failure(its, null);
         end if;

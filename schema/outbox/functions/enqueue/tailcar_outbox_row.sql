@@ -20,7 +20,8 @@ CREATE OR REPLACE FUNCTION tailcar_outbox_row(
     turn_group text DEFAULT NULL::text,
     last_ending text DEFAULT NULL::text,
     is_parent boolean DEFAULT false,
-    step integer DEFAULT 0
+    step integer DEFAULT 0,
+    is_sleeping boolean DEFAULT false
 )
  RETURNS outbox
  LANGUAGE sql
@@ -48,6 +49,7 @@ AS $function$
                       end,
         /* sent_at, send_failures, send_error, return_count, requeue_count, last_requeued_at */ null, 0, null, 0, 0, null,
         send_round,
-        /* is_taken, status, attempt_count, claimed_by, lease_until */ false, 'PENDING', 0, null, null,
+        /* is_taken, status, attempt_count, claimed_by, lease_until */
+        false, case when is_sleeping then 'SLEEPING' else 'PENDING' end, 0, null, null,
         request.parent_id, request.part_size, is_parent, step)::outbox
 $function$;

@@ -15,5 +15,6 @@ AS $function$
     select (its.job_id, its.destination, its.job_type, reason, coalesce(error, its.last_error), its.last_ending, its.enqueued_at,
             moment, case when by_service is not null then moment end, by_service is true, its.attempt_count, its.blocked_count,
             its.deferred_count, its.max_attempts, its.max_age, its.awaits_max_attempts, its.awaits_max_age, its.redrive_generation,
-            its.workflow_generation, its.turn_group, its.send_round, its.sent_at, its.parent_id, with_parent)::job_death
+            its.workflow_generation, its.turn_group, its.send_round, its.sent_at, its.parent_id, with_parent,
+            case when by_service is not null then its.lease_until end, false)::job_death
 $function$;

@@ -1,10 +1,11 @@
--- Admits the parked jobs of a destination that its limits now allow to run, and releases its parents whose parts have ended. The relay
--- and the workers call it before they read messages, and each call does a bounded amount of work. schema/README.md explains turns,
--- notes, looks and bookmarks.
+-- Admits the parked jobs of a destination that its limits now allow to run, releases its parents whose parts have ended, and wakes its
+-- jobs whose signals have come. The relay and the workers call it before they read messages, and each call does a bounded amount of
+-- work. schema/README.md explains turns, notes, looks and bookmarks.
 --
 -- The result says how many jobs were admitted, and how long the caller may wait before the next call if nothing changes. The
 -- caller must send no message unless may_send is true. If has_rate is true, it must first pass its jobs to tailcar_hold_back.
--- is_used says whether the destination has a limit or active groups, and has_parents whether a job of it waits for its parts.
+-- is_used says whether the destination has a limit or active groups, and has_parents whether a job of it waits for its parts or for
+-- a signal.
 CREATE OR REPLACE FUNCTION tailcar_admit(
     queue text,
     OUT admitted integer,
@@ -53,7 +54,8 @@ begin
     has_rate := rule.rate is not null;
     has_group_rate := rule.group_rate is not null;
     is_used := true;
-    has_parents := (select true from job_waiting where destination = queue order by waiting_since desc limit 1) is true;
+    has_parents := coalesce((select true from job_waiting where destination = queue order by waiting_since desc limit 1),
+                            (select true from job_step where sleeps_in = queue and awaits is not null limit 1), false);
     if not is_alone then
         wait := '10 ms';
         return;

@@ -23,7 +23,7 @@ begin
     select destination, turn_group, job_type, enqueued_at, standing,
            case when standing = 'waiting' then enqueued_at + max_age when is_parked then greatest(next_attempt_at, enqueued_at) end,
            -- A job that comes under a limit only after its commit keeps the position that it had.
-           case when tg_op = 'UPDATE' then sequence end, status = 'PENDING',
+           case when tg_op = 'UPDATE' then sequence end, status in ('PENDING', 'SLEEPING'),
            step > 0 or parent_id is not null and (select has_inherited_group from job where job_id = id)
       into turn.destination, turn.group_name, turn.job_type, turn.enqueued_at, turn.state, turn.wake_at, turn.place, is_new,
            turn.is_irreplaceable
@@ -51,7 +51,11 @@ begin
         values (id, turn.destination, turn.group_name, turn.job_type, coalesce(turn.place, nextval('tailcar_order_seq')), turn.state,
                 turn.enqueued_at, turn.wake_at, turn.is_irreplaceable is true)
             on conflict (job_id) do update
-           set (state, enqueued_at, wake_at, changed_by) = (excluded.state, excluded.enqueued_at, excluded.wake_at, default),
+           set (enqueued_at, wake_at, changed_by) = (excluded.enqueued_at, excluded.wake_at, default),
+               -- Only the turn knows that its job pauses the group. That lasts for as long as the job's wait is the same.
+               state = case when (known.state, known.wake_at, 'retrying') = ('pausing', excluded.wake_at, excluded.state) then 'pausing'
+                            else excluded.state
+                       end,
                (counted_at, group_counted_at, has_lapsed) = (null, null, false),
                is_irreplaceable = known.is_irreplaceable or excluded.is_irreplaceable,
                admitted_at = case when is_new is not true then known.admitted_at end;

@@ -14,9 +14,9 @@ CREATE OR REPLACE FUNCTION tailcar_apply_holds(slack interval)
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
     insert into tailcar_job_type (job_type, destination, max_attempts, max_age, backoff_base, backoff_cap, schedules,
-                                  failure_job_type, digest, held_until)
+                                  failure_job_type, has_undo_job, digest, held_until)
     select new.job_type, new.destination, new.max_attempts, new.max_age, new.backoff_base, new.backoff_cap, new.schedules,
-           failure.job_type, new.digest, held.held_until
+           failure.job_type, failure.job_type is not null and coalesce(held.has_undo_job, old.has_undo_job), new.digest, held.held_until
       from tailcar_held_types() as held
      cross join jsonb_populate_record(null::tailcar_job_type, declaration) as new
       left join tailcar_job_type as old on old.job_type = new.job_type
@@ -25,13 +25,13 @@ AS $function$
      cross join coalesce(held.failure_job_type, case when not runs then old.failure_job_type end) as failure (job_type)
      where held.held_until > now()
        and (old.digest is null or old.digest = new.digest or began_at = now() or runs)
-       and ((old.digest, old.failure_job_type) is distinct from (new.digest, failure.job_type)
+       and ((old.digest, old.failure_job_type) is distinct from (new.digest, failure.job_type) or old.has_undo_job <> held.has_undo_job
             or old.held_until not between held.held_until - slack and held.held_until + slack)
      order by 1
         on conflict (job_type) do update
-       set (destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, failure_job_type, digest, held_until)
+       set (destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, failure_job_type, has_undo_job, digest, held_until)
                = (excluded.destination, excluded.max_attempts, excluded.max_age, excluded.backoff_base, excluded.backoff_cap,
-                  excluded.schedules, excluded.failure_job_type, excluded.digest, excluded.held_until);
+                  excluded.schedules, excluded.failure_job_type, excluded.has_undo_job, excluded.digest, excluded.held_until);
 
     with written as (
         insert into tailcar_limit as known (destination, concurrency, in_order, quiet, at_most, group_rate, group_period, rate,

@@ -1,5 +1,5 @@
 -- Returns, for each job type in tailcar_hold, the declaration that applies, the schedules whose jobs are to be enqueued, and the
--- type of its failure job.
+-- type of its failure job, which may be an undo job.
 --
 -- During a deploy, two releases can declare the same type, and a job may die in either of them. So if the declaration that applies
 -- names no failure job, the failure job is taken from the next declaration in order of precedence that names one.
@@ -9,7 +9,7 @@
 -- it, and its jobs could only die. So the type gets no periodic jobs. Nor is it used as the failure job of another type, unless a
 -- host that runs that other type names it.
 CREATE OR REPLACE FUNCTION tailcar_held_types()
- RETURNS TABLE(job_type text, declaration jsonb, schedules jsonb, failure_job_type text, runs boolean,
+ RETURNS TABLE(job_type text, declaration jsonb, schedules jsonb, failure_job_type text, has_undo_job boolean, runs boolean,
                began_at timestamp with time zone, held_until timestamp with time zone)
  LANGUAGE sql
  STABLE
@@ -22,11 +22,12 @@ AS $function$
     )
     select distinct on (job_type)
            job_type, declaration, case when is_handled then declaration -> 'schedules' else '[]' end,
-           (array_agg(failure_job_type) filter (where runs and failure_job_type is not null
-                                                   or failure_job_type in (select job_type from declared where is_handled))
-                over precedence)[1],
+           (array_agg(failure_job_type) filter (where names_failure_job) over precedence)[1],
+           (array_agg(declaration ? 'has_undo_job') filter (where names_failure_job) over precedence)[1],
            runs, began_at, held_until
       from declared
+     cross join lateral (select runs and failure_job_type is not null
+                                or failure_job_type in (select job_type from declared where is_handled)) as counted (names_failure_job)
     window precedence as (partition by job_type order by runs desc, is_handled desc, began_at desc, digest
                           rows between unbounded preceding and unbounded following)
      order by job_type, row_number() over precedence

@@ -78,6 +78,11 @@ begin
         when version <> seen -> 'version' or preview is not null and moved_to is distinct from seen ->> 'moved_to' then 'changed'
         when original.job_type in ('tailcar-event', 'tailcar-smoke') then 'not_copyable'
         when exists (select from job_parent where job_id = original.job_id and released_at is null) then 'not_copyable'
+        -- The undo job would undo the copy's work too.
+        when exists (select from tailcar_job_detail as undo
+                      where job_key = 'failure:' || original.job_id and death ? 'is_undo'
+                        and (death -> 'redrive_generation')::integer = original.redrive_generation
+                        and status <> 'SUCCEEDED' and dismissed_at is null and dead_reason is distinct from 'STALE') then 'not_copyable'
         when tailcar_has_newer_window(id) then 'stale'
         else 'copied'
     end;

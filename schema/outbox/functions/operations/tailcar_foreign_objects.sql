@@ -21,7 +21,7 @@ AS $function$
        and (type = 'table' or not starts_with(identity, 'tailcar_outbox.tailcar_'))
        and coalesce(name, '') not in (
                '_sqlx_migrations', 'artifact', 'collection_window', 'integration_event', 'job', 'job_artifact', 'job_death',
-               'job_failure', 'job_parent', 'job_part_note', 'job_step', 'job_success', 'job_waiting', 'jobs', 'lane',
+               'job_failure', 'job_parent', 'job_part_note', 'job_signal', 'job_step', 'job_success', 'job_waiting', 'jobs', 'lane',
                'operator_action', 'outbox',
                'quarantined_message', 'tailcar_admission', 'tailcar_backlog', 'tailcar_bookmark', 'tailcar_fence',
                'tailcar_group_bookmark', 'tailcar_group_look', 'tailcar_group_note', 'tailcar_hold', 'tailcar_host',

@@ -1,7 +1,7 @@
 -- Gives unfinished jobs that have no claim the destination that their type has now, and returns their ids. The caller must have locked
 -- their rows in job.
 --
--- A job starts a new generation, with all of its attempts, and is due at once unless it is scheduled for later. It keeps its place in
+-- A job starts a new generation, with all of its attempts, and is due at once unless it is scheduled or sleeps. It keeps its place in
 -- its group's order. A parent's notes stay in its first destination, since a running part could still write one there.
 CREATE OR REPLACE FUNCTION tailcar_move_jobs(job_ids text[])
  RETURNS text[]
@@ -12,8 +12,9 @@ CREATE OR REPLACE FUNCTION tailcar_move_jobs(job_ids text[])
  SET search_path TO 'pg_catalog', 'tailcar_outbox', 'pg_temp'
 AS $function$
 declare
-    parents text[];
-    queued  text[];
+    parents  text[];
+    queued   text[];
+    sleepers text[];
 begin
     -- A parent that is being released meanwhile is found in the outbox below.
     with moved as (
@@ -33,17 +34,26 @@ begin
                        for update);
     update job
        set moved_from = coalesce(moved_from, destination),
-           destination = coalesce((select destination from job_waiting where job_id = job.job_id), tailcar_destination_of(job_type))
+           destination = coalesce((select destination from job_waiting where job_id = job.job_id), tailcar_destination_of(job_type)),
+           has_started = has_started or (select attempt_count + blocked_count + deferred_count > 0 from outbox where job_id = job.job_id)
      where job_id = any(parents || queued);
+    with sleeping as (
+        update job_step as step
+           set sleeps_in = (select destination from job where job_id = step.job_id)
+         where job_id = any(queued) and sleeps_in is not null
+        returning job_id
+    )
+    select array(table sleeping) into sleepers;
+    perform tailcar_note_signals(sleepers);
 
     with former as (
         delete from outbox where job_id = any(queued) returning *
     ), moved as (
         insert into outbox
         select (built).*
-          from (select tailcar_outbox_row(row(request.*)::job, case when status = 'PENDING' then enqueued_at end, max_attempts, max_age, null,
+          from (select tailcar_outbox_row(row(request.*)::job, case when status <> 'RETRY' then enqueued_at end, max_attempts, max_age, null,
                                           rule, awaits_max_attempts, awaits_max_age, redrive_generation + 1, workflow_generation,
-                                          send_round + 1, is_parent => is_parent, step => step) as built
+                                          send_round + 1, is_parent => is_parent, step => step, is_sleeping => status = 'SLEEPING') as built
                   from former
                  cross join lateral (select * from job where job_id = former.job_id offset 0) as request
                   left join tailcar_limit as rule on rule.destination = request.destination

@@ -8,15 +8,18 @@ CREATE OR REPLACE FUNCTION tailcar_revive_jobs(job_ids text[], due_ats timestamp
  SET jit TO 'off'
 AS $function$
 declare
-    parents text[];
-    events  text[];
-    event   text collate "C";
+    parents  text[];
+    sleeping text[];
+    events   text[];
+    event    text collate "C";
 begin
     with dead as (
         delete from job_death
          using unnest(job_ids, due_ats, send_froms) with ordinality as asked (id, due_at, send_from, place)
          where job_id = any(array[id collate "C"])
         returning job_death.*, due_at, send_from, place
+    ), remembered as (
+        update job set has_started = true where job_id = any(array(select job_id from dead where attempt_count + blocked_count + deferred_count > 0))
     ), revived as (
         insert into outbox
         select (built).*
@@ -34,14 +37,17 @@ begin
                            end,
                            send_round + 1, send_from, turn_group, case when last_ending = 'process' then last_ending end,
                            is_parent => (select true from job_parent where job_id = dead.job_id) is not null,
-                           step => coalesce((select step from job_step where job_id = dead.job_id), 0)) as built
+                           step => coalesce(last.step, 0), is_sleeping => last.sleeps_in is not null) as built
                   from dead
                  cross join lateral (select * from job where job_id = dead.job_id offset 0) as request
+                  left join lateral (select step, sleeps_in from job_step where job_id = dead.job_id offset 0) as last on true
                  order by place) as returning_jobs
-        returning job_id, job_type, is_parent
+        returning job_id, job_type, is_parent, status
     )
-    select array(select job_id from revived where is_parent), array(select job_id from revived where job_type = 'tailcar-event')
-      into parents, events;
+    select array(select job_id from revived where is_parent), array(select job_id from revived where job_type = 'tailcar-event'),
+           array(select job_id from revived where status = 'SLEEPING')
+      into parents, events, sleeping;
+    perform tailcar_note_signals(sleeping) where sleeping <> '{}';
     if parents <> '{}' then
         perform tailcar_restore_parts(job_id) from job_parent where job_id = any(parents) and released_at is null;
     end if;

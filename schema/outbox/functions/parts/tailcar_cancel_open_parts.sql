@@ -16,6 +16,7 @@ declare
     nested    text[];
     places    tid[];
     others    text[];
+    undoable  text[];
     cancelled text[];
     -- The parts that have ended by themselves meanwhile, and the one whose handler this may be.
     spared    text[] := '{}';
@@ -49,7 +50,10 @@ begin
         ), recorded as (
             insert into job_death select (death).* from ended
         )
-        select array(select unnest(parts) collate "C" except select job_id from ended order by 1) into others;
+        select array(select unnest(parts) collate "C" except select job_id from ended order by 1),
+               array(select job_id from ended where (death).job_type in (select job_type from tailcar_job_type where has_undo_job))
+          into others, undoable;
+        perform tailcar_enqueue_failure_job(job_death) from job_death where job_id = any(undoable);
 
         select coalesce(array_agg(id) filter (where outcome = 'CANCELLED'), '{}'), spared || array_agg(id) filter (where outcome <> 'CANCELLED')
           into cancelled, spared

@@ -1,6 +1,6 @@
 -- Adds the notes of the destination whose bookmark is `mark` to their parents' counts, and releases the parents whose parts have all
--- ended. Returns whether it has taken all notes. Only tailcar_admit calls it, so no two calls overlap. It waits for nobody: a parent
--- that is locked gets a new note, and so another look.
+-- ended. It passes the notes about signals on, and returns whether it has taken all notes. Only tailcar_admit calls it, so no two
+-- calls overlap. It waits for nobody: a parent that is locked gets a new note, and so another look.
 CREATE OR REPLACE FUNCTION tailcar_release_parents(mark tailcar_bookmark)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -11,6 +11,7 @@ declare
     has_all   boolean;
     ended     text[];
     unended   text[];
+    signalled text[];
     locked    text[];
     released  text[];
 begin
@@ -29,15 +30,18 @@ begin
           from (select parent_id, sum(parts) as parts, sum(succeeded) as succeeded, sum(dead) as dead, sum(holding) as holding,
                        sum(cancelled) as cancelled, sum(size) as size, sum(size_done) as size_done
                   from taken
+                 where not is_signal
                  group by parent_id) as noted
          where its.job_id = any(array[noted.parent_id]) and released_at is null
         returning job_id, its.succeeded + its.dead + its.cancelled = its.parts and (counts_dead or its.holding = 0) as has_ended,
                   (select true from job_waiting where job_id = its.job_id) as is_waiting
     )
     select array_agg(job_id) filter (where has_ended and is_waiting), array_agg(job_id) filter (where not has_ended and is_waiting is null),
-           (select count(*) = cardinality(places) and count(*) < notes_max from taken)
-      into ended, unended, has_all
+           (select count(*) = cardinality(places) and count(*) < notes_max from taken),
+           (select array_agg(parent_id) from taken where is_signal)
+      into ended, unended, has_all, signalled
       from counted;
+    perform tailcar_wake_signalled(signalled);
     -- With notes left, the counts are incomplete.
     perform tailcar_cancel_strays(id) from unnest(unended) as id where not exists (select from tailcar_notes_of(id, mark));
     if ended is null then

@@ -4,6 +4,7 @@
 --   lost      The reconciler takes the message for lost.
 --   returned  The message has reached the dead-letter queue.
 --   run_now   An operator wants the job to run now, so it is also made due.
+--   signal    The signal that the job waits for has come, so it is also made due.
 CREATE OR REPLACE FUNCTION tailcar_resend(job_ids text[], due_ats timestamp with time zone[], cause text DEFAULT NULL::text)
  RETURNS integer
  LANGUAGE plpgsql
@@ -23,8 +24,8 @@ begin
            return_count     = return_count + case when cause = 'returned' then 1 else 0 end,
            requeue_count    = requeue_count + case when cause = 'lost' then 1 else 0 end,
            last_requeued_at = case when cause in ('lost', 'run_now') then now() else last_requeued_at end,
-           next_attempt_at  = least(next_attempt_at, case when cause = 'run_now' then due_at end),
-           enqueued_at      = least(enqueued_at, case when cause = 'run_now' then due_at end)
+           next_attempt_at  = least(next_attempt_at, case when cause in ('run_now', 'signal') then due_at end),
+           enqueued_at      = least(enqueued_at, case when cause in ('run_now', 'signal') then due_at end)
       from unnest(job_ids, due_ats) as asked (id, due_at)
      where job_id = any(array[id collate "C"]);
     get diagnostics resent = row_count;

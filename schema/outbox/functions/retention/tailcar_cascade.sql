@@ -14,7 +14,7 @@ begin
     if tg_op = 'TRUNCATE' then
         -- A table that the same statement has truncated cannot be truncated again, and has no pages.
         for other in select unnest('{outbox, job_success, job_death, job_failure, job_artifact, job_step, job_waiting, job_parent,
-                                    job_part_note, tailcar_turn}'::regclass[]) loop
+                                    job_part_note, job_signal, tailcar_turn}'::regclass[]) loop
             if pg_relation_size(other) > 0 then
                 execute format('truncate %s', other);
             end if;
@@ -53,6 +53,7 @@ begin
                               from deleted));
     delete from job_death where job_id = any(job_ids);
     delete from job_step where job_id = any(job_ids);
+    delete from job_signal where job_id = any(job_ids);
     delete from job_failure where job_id = any(job_ids);
     delete from job_artifact where job_id = any(array(select job_id from deleted where artifact_key is not null));
     delete from integration_event where event_id = any(array(select job_id from deleted where job_type = 'tailcar-event'));

@@ -1,5 +1,6 @@
 -- Ends a claim whose handler has succeeded, and stores its output. With {"result": …}, or without an output, it completes the job.
--- With {"checkpoint": …, "done": …, "total": …} it commits a step. It raises the errors of tailcar_complete_or_fail.
+-- With {"checkpoint": …, "done": …, "total": …} it commits a step, which may also have `wait_for`, and `sleep` or `timeout` in
+-- seconds. It raises the errors of tailcar_complete_or_fail.
 CREATE OR REPLACE FUNCTION tailcar_complete_with(id text, holder uuid, run_ms bigint, output jsonb)
  RETURNS void
  LANGUAGE plpgsql
@@ -12,13 +13,15 @@ AS $function$
 declare
     name  constant text := case when output ? 'checkpoint' then 'checkpoint' else 'result' end;
     value constant jsonb := output -> name;
+    error constant text := tailcar_output_error(name, value);
 begin
-    if not tailcar_payload_is_small(value) and (tailcar_compact_bytes(tailcar_payload_text(value), 65536) <= 65536) is not true then
-        raise invalid_parameter_value using message = format('the %s is longer than 64 KiB: store the data and refer to it', name);
+    if error is not null then
+        raise invalid_parameter_value using message = error;
     elsif name = 'result' then
         perform tailcar_complete_or_fail(id, holder, run_ms, value);
     else
-        perform tailcar_end_step(id, holder, value, (output ->> 'done')::bigint, (output ->> 'total')::bigint);
+        perform tailcar_end_step(id, holder, value, (output ->> 'done')::bigint, (output ->> 'total')::bigint,
+                                 output ->> 'wait_for', (output ->> 'sleep')::double precision, (output ->> 'timeout')::double precision);
     end if;
 end
 $function$;

@@ -4,31 +4,37 @@ use std::collections::HashSet;
 use std::fmt;
 use std::pin::Pin;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tailcar::attempt::claim::claim_suspect;
 use tailcar::job::JobStatus;
 use tailcar::repair::operator::order::{Order, Selection};
 use tailcar::repair::operator::redrive::{Redriven, redrive};
-use tailcar::{Handler, Job, JobId};
+use tailcar::{Handler, Job, JobId, Signal, Signalled};
 
 use super::{HandlerKit, INVOCATION};
 
-/// The unfinished jobs among `$1` and its parts at any depth, except parents that still wait.
+/// The unfinished jobs among `$1` and its parts at any depth, and among their failure and undo jobs. Those that wait for
+/// their parts, a signal or the end of a sleep are left out.
 const OPEN: &str = "
     with recursive family (job_id) as (
         select $1::text collate \"C\"
         union all
-        select part.job_id from family join tailcar_outbox.job as part on part.parent_id = family.job_id
+        select other.job_id
+          from family join tailcar_outbox.job as other on other.parent_id = family.job_id or other.job_key = 'failure:' || family.job_id
     )
-    select job_id, job_type, step, attempt_count from family join tailcar_outbox.outbox using (job_id) order by sequence";
+    select job_id, job_type, step, attempt_count, is_failure_job
+      from family join tailcar_outbox.outbox using (job_id)
+     where status <> 'SLEEPING' or enqueued_at <= now()
+     order by sequence";
 
-/// Releases the parents whose parts have ended, as a relay or a worker does.
+/// Releases the parents whose parts have ended, and wakes the jobs whose signals have come, as a relay or a worker does.
 const RELEASE: &str = "
-    select from (select distinct destination from tailcar_outbox.job_waiting) as waiting
+    select from (select destination from tailcar_outbox.job_waiting union select destination from tailcar_outbox.job_part_note) as waiting
      cross join tailcar_outbox.tailcar_admit(destination)";
 
-/// A job's id and type, and its numbers of steps and attempts.
-type Open = (String, String, i32, i32);
+/// A job's id and type, its numbers of steps and attempts, and whether it is a failure or undo job.
+type Open = (String, String, i32, i32, bool);
 
 /// A kit whose handler's type is erased.
 trait AnyKit {
@@ -63,7 +69,7 @@ impl fmt::Debug for Others {
 }
 
 impl<H: Handler> HandlerKit<H> {
-    /// Adds the handler of another job type, with which [`run`](Self::run) runs the parts of that type.
+    /// Adds the handler of another job type, with which [`run`](Self::run) runs the parts, failure jobs or undo jobs of that type.
     #[must_use]
     pub fn with(mut self, handler: impl Handler + 'static) -> Self {
         self.others.0.push(Box::new(HandlerKit::beside(self.db.clone(), handler)));
@@ -73,7 +79,8 @@ impl<H: Handler> HandlerKit<H> {
     /// Runs the job to its end: first its parts at any depth, and then all its steps. Returns its status afterwards.
     ///
     /// A job that fails is retried at once, until it is dead. The call returns early if nothing advances any more, as when a job
-    /// snoozes, or a dead part holds its parent.
+    /// snoozes, sleeps or waits for a signal, or a dead part holds its parent. Failure and undo jobs run too, if the pipeline is
+    /// [declared](crate::declare) and the kit has their handlers.
     ///
     /// # Panics
     ///
@@ -85,6 +92,30 @@ impl<H: Handler> HandlerKit<H> {
     /// Like [`run`](Self::run), but each step of the job and of its parts first dies once before its commit. That uses an attempt.
     pub async fn run_with_crashes(&self, job: &JobId) -> JobStatus {
         self.run_whole(job, true).await
+    }
+
+    /// Sends the job a signal, as your service would. [`run`](Self::run) then goes on if the job was waiting for it.
+    pub async fn signal<T: Serialize + DeserializeOwned>(
+        &self,
+        job: &JobId,
+        signal: Signal<T>,
+        value: &T,
+    ) -> Signalled {
+        tailcar::signal(&mut self.db.acquire().await.unwrap(), job, signal, value).await.unwrap()
+    }
+
+    /// Lets the time of the job's sleep or wait run out, so that [`run`](Self::run) goes on without the signal.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the job is not sleeping or waiting for a signal.
+    pub async fn time_out(&self, job: &JobId) {
+        assert_eq!(
+            self.status(job).await,
+            JobStatus::Sleeping,
+            "job {job} does not sleep or wait for a signal"
+        );
+        self.let_time_pass(job).await;
     }
 
     /// Redrives a dead job as an operator does, so that it can be delivered again. It keeps its checkpoint.
@@ -119,26 +150,33 @@ impl<H: Handler> HandlerKit<H> {
             if open == before {
                 return self.status(job).await;
             }
-            for (id, job_type, step, _) in &open {
+            for (id, job_type, step, _, is_failure_job) in &open {
+                let Some(kit) = self.kit_for(job_type) else {
+                    assert!(is_failure_job, "the kit has no handler for {job_type} jobs: add it with `with`");
+                    continue;
+                };
                 let crashes = with_crashes && crashed.insert((id.clone(), *step));
-                self.kit_for(job_type).take_step(&id.parse().unwrap(), crashes).await;
+                kit.take_step(&id.parse().unwrap(), crashes).await;
             }
             before = open;
         }
     }
 
-    async fn open_jobs(&self, job: &JobId) -> Vec<Open> {
+    pub(super) async fn admit(&self) {
         // Above read committed, the first call only marks a parent as ready.
         for _ in 0..2 {
             sqlx::query(RELEASE).execute(&self.db).await.unwrap();
         }
+    }
+
+    async fn open_jobs(&self, job: &JobId) -> Vec<Open> {
+        self.admit().await;
         sqlx::query_as(OPEN).bind(job.as_str()).fetch_all(&self.db).await.unwrap()
     }
 
-    fn kit_for(&self, job_type: &str) -> &dyn AnyKit {
+    fn kit_for(&self, job_type: &str) -> Option<&dyn AnyKit> {
         let others = self.others.0.iter().map(|kit| &**kit as &dyn AnyKit);
-        let found = std::iter::once(self as &dyn AnyKit).chain(others).find(|kit| kit.runs(job_type));
-        found.unwrap_or_else(|| panic!("the kit has no handler for {job_type} jobs: add it with `with`"))
+        std::iter::once(self as &dyn AnyKit).chain(others).find(|kit| kit.runs(job_type))
     }
 
     /// Like [`die_before_commit`](Self::die_before_commit), but accepts that the job cannot be claimed or that its handler fails.

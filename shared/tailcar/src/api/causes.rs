@@ -40,9 +40,9 @@ pub struct Cause {
     /// The ids of the parents that these jobs hold.
     #[serde(skip)]
     pub held_parents: Vec<String>,
-    /// How many of these jobs are parts that can no longer be redriven, since their parents have been released.
+    /// How many of these jobs can no longer be redriven, since they were undone or their parents have been released.
     #[serde(skip)]
-    pub past_parts: u64,
+    pub past_redriving: u64,
 }
 
 impl Cause {
@@ -83,10 +83,11 @@ pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
                                                                   from tailcar_outbox.job
                                                                  where job_id = newest.job_id)) as periodic_types,
                array_agg(distinct parent_id) filter (where parent.is_waiting and not parent.counts_dead) as held_parents,
-               count(*) filter (where not parent.is_waiting) as "past_parts!",
+               count(*) filter (where not parent.is_waiting) as "past_parts!", count(*) filter (where is_undone) as "undone!",
+               count(*) filter (where is_undone or not parent.is_waiting) as "past_redriving!",
                sum(count(*)) over (partition by destination) >= $1::bigint as "is_capped!"
           from place
-         cross join lateral (select job_id, job_type, dead_reason, finished_at, last_error, parent_id,
+         cross join lateral (select job_id, job_type, dead_reason, finished_at, last_error, parent_id, is_undone,
                                     tailcar_outbox.tailcar_cause(destination, dead_reason, last_error) as cause
                                from tailcar_outbox.job_death
                               where dead_reason <> 'STALE'
@@ -111,6 +112,8 @@ pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
         cause: row.cause,
         destination: row.destination,
         advice: match row.past_parts {
+            _ if row.undone == row.jobs => UNDONE,
+            _ if row.undone > 0 => SOME_UNDONE,
             0 => advice(&row.reason, row.error.as_deref()),
             all if all == row.jobs => OF_RELEASED_PARENT,
             _ => SOME_OF_RELEASED_PARENTS,
@@ -125,7 +128,7 @@ pub async fn causes(db: &PgPool) -> Result<Vec<Cause>, Error> {
         job_ids: row.job_ids,
         periodic_types: row.periodic_types.unwrap_or_default(),
         held_parents: row.held_parents.unwrap_or_default(),
-        past_parts: unsigned(row.past_parts),
+        past_redriving: unsigned(row.past_redriving),
     });
     let mut causes: Vec<_> = causes.collect();
     let is_whole = |cause: &Cause| usize::try_from(cause.jobs) == Ok(cause.job_ids.len());
@@ -172,6 +175,12 @@ pub const IN_REMOVED_DESTINATION: &str = "The pipeline no longer has this destin
 /// Replaces the [`advice`] for dead jobs whose work a copy has done.
 pub const DONE_BY_COPY: &str =
     "A copy has succeeded, so the work is done. Dismiss the original: redriving it would do the work twice.";
+
+/// Replaces the [`advice`] for dead jobs whose undo jobs have started.
+pub const UNDONE: &str = "It was undone, so it never runs again. Fix the cause, check that its undo job has succeeded, and dismiss it. \
+                          To start its work afresh, copy it.";
+const SOME_UNDONE: &str = "Some were undone, and never run again. Fix the cause, check that their undo jobs have succeeded, and dismiss \
+                           them. To start a job's work afresh, copy it.";
 
 /// Replaces the [`advice`] for dead parts whose parent has counted them, and so no longer waits.
 pub const OF_RELEASED_PARENT: &str = "Its parent has counted it as dead and has been released, so it cannot be redriven. If its work \

@@ -15,6 +15,7 @@ use super::pipeline::now;
 use super::running::Claimed;
 use super::state::is_capped;
 use super::verdict::RECENT;
+use super::waiting::NextWait;
 use super::workers::Workers;
 use crate::Error;
 use crate::monitor::gauges::{self, LaneHealth, NewEvents, Unfinished};
@@ -49,8 +50,10 @@ pub struct Destination {
     pub trouble: Option<String>,
     /// How many jobs are not due yet.
     pub scheduled: u64,
-    /// How many jobs wait for their parts. They count neither as unfinished nor towards `oldest_seconds`.
+    /// How many jobs sleep, or wait for a signal or for their parts. They count neither as unfinished nor towards `oldest_seconds`.
     pub waiting: u64,
+    /// Of the jobs that sleep or wait for a signal, the one whose time runs out first.
+    pub next_wait: Option<NextWait>,
     pub paused_until: Option<DateTime<Utc>>,
     /// Who paused the destination. Null if its own handler paused it.
     pub paused_by: Option<String>,
@@ -99,6 +102,7 @@ pub struct Rows {
     new_events: Vec<NewEvents>,
     scheduled: BTreeMap<String, u64>,
     waiting: BTreeMap<String, u64>,
+    next_waits: Vec<NextWait>,
     backlogs: BTreeMap<String, Backlog>,
 }
 
@@ -107,7 +111,9 @@ impl Rows {
     pub async fn read(tx: &mut PgConnection) -> Result<Self, Error> {
         let (unfinished, new_events) =
             (gauges::unfinished(&mut *tx).await?, gauges::new_events(&mut *tx).await?);
-        let scheduled = gauges::scheduled(&mut *tx).await?;
+        let gauges::NotDue { scheduled, waiting } = gauges::not_due(tx).await?;
+        let next_waits =
+            NextWait::read(&mut *tx, &waiting.keys().map(String::as_str).collect::<Vec<_>>()).await?;
         let workers = Workers::read(&mut *tx).await?;
         let read_at = now(&mut *tx).await?;
         let claimed = Claimed::read(&mut *tx, &unfinished, &workers).await?;
@@ -124,7 +130,8 @@ impl Rows {
             unfinished,
             new_events,
             scheduled,
-            waiting: gauges::waiting(&mut *tx).await?,
+            waiting,
+            next_waits,
         })
     }
 
@@ -177,6 +184,7 @@ impl Rows {
             },
             scheduled: self.scheduled.get(name).copied().unwrap_or(0),
             waiting: self.waiting.get(name).copied().unwrap_or(0),
+            next_wait: self.next_waits.iter().find(|wait| wait.destination == name).cloned(),
             paused_until: lane.and_then(|lane| lane.paused_until),
             paused_by: lane.and_then(|lane| lane.paused_by.clone()),
             recently_succeeded: recent().map(|minute| minute.succeeded(name)).sum(),

@@ -9,7 +9,7 @@ use std::collections::HashSet;
 
 use chrono::{DateTime, TimeDelta, Utc};
 use futures::{StreamExt, TryStreamExt, stream};
-use serde::{Serialize, Serializer};
+use serde::Serialize;
 use sqlx::PgPool;
 use utoipa::ToSchema;
 
@@ -35,7 +35,6 @@ pub struct ListedJob {
     /// The id of the job that this one is a part of.
     pub parent_id: Option<String>,
     pub destination: String,
-    #[serde(serialize_with = "as_word")]
     #[schema(value_type = String)]
     pub state: JobState,
     pub attempts: i32,
@@ -66,11 +65,6 @@ impl ListedJob {
     pub fn is_finished(&self) -> bool {
         is_finished(self.state)
     }
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn as_word<S: Serializer>(state: &JobState, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(state.as_str())
 }
 
 #[derive(Debug, Default, Serialize, ToSchema)]

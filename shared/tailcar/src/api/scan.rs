@@ -123,6 +123,10 @@ impl<'a> Scan<'a> {
         };
         for state in BY_URGENCY.into_iter().filter(|state| is_wanted(*state)) {
             scans.push(Self::of_state(state, filter, counts));
+            // A job that sleeps or waits for a signal is in the same index as the scheduled ones.
+            if state == JobState::Waiting {
+                scans.push(Self { index: Index::Scheduled, ..Self::of_state(state, filter, counts) });
+            }
             if state == JobState::Queued && filter.group.is_some() {
                 scans.push(Self {
                     index: Index::Parked,

@@ -7,7 +7,7 @@ use sqlx::PgPool;
 use crate::Error;
 use crate::job::JobState;
 use crate::job::values::unsigned;
-use crate::monitor::gauges::{self, COUNT_MAX, Dead};
+use crate::monitor::gauges::{self, COUNT_MAX, Dead, NotDue};
 
 /// All states, with those that most need attention first.
 pub const BY_URGENCY: [JobState; 8] = [
@@ -36,8 +36,8 @@ pub struct Counts(Vec<(String, JobState, u64)>);
 impl Counts {
     pub async fn read(db: &PgPool) -> Result<Self, Error> {
         let mut tx = gauges::begin(db).await?;
-        let (due, scheduled) = (gauges::unfinished(&mut *tx).await?, gauges::scheduled(&mut *tx).await?);
-        let waiting = gauges::waiting(&mut *tx).await?;
+        let (due, NotDue { scheduled, waiting }) =
+            (gauges::unfinished(&mut *tx).await?, gauges::not_due(&mut tx).await?);
         gauges::end(tx).await?;
         let due = due.into_iter().map(|jobs| {
             let state = match jobs.status.as_str() {

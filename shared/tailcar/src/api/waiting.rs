@@ -1,9 +1,11 @@
-//! Reads the errors of the jobs that are retrying, and the reasons that operators gave for pauses.
+//! Reads the errors of the jobs that are retrying, what the sleeping ones wait for, and the reasons that operators gave for pauses.
 
 use std::collections::BTreeMap;
 
 use chrono::{DateTime, Utc};
+use serde::Serialize;
 use sqlx::PgExecutor;
+use utoipa::ToSchema;
 
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -32,6 +34,47 @@ pub async fn retrying(db: impl PgExecutor<'_>, destinations: &[&str]) -> Result<
     }
     let causes = sqlx::query_file_as!(Retrying, "src/api/retrying.sql", destinations as &[&str], COUNT_MAX);
     Ok(causes.fetch_all(db).fault_point("pipeline::retrying").await?)
+}
+
+/// A job that sleeps or waits for a signal.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct NextWait {
+    #[serde(skip)]
+    pub destination: String,
+    pub job_id: String,
+    pub job_type: String,
+    /// It is null if the job only sleeps.
+    pub signal: Option<String>,
+    pub until: DateTime<Utc>,
+}
+
+impl NextWait {
+    /// Reads the first such job of each of `destinations`, among the jobs that are counted.
+    pub async fn read(db: impl PgExecutor<'_>, destinations: &[&str]) -> Result<Vec<Self>, Error> {
+        if destinations.is_empty() {
+            return Ok(Vec::new());
+        }
+        let waits = sqlx::query_as!(
+            Self,
+            r#"
+            -- pipeline::next_waits
+            select name as "destination!", job_id, job_type, enqueued_at as until,
+                   (select awaits from tailcar_outbox.job_step where job_id = next.job_id) as signal
+              from unnest($1::text[]) as name
+             cross join lateral (select *
+                                   from (select job_id, job_type, status, enqueued_at
+                                           from tailcar_outbox.outbox
+                                          where destination = name and enqueued_at > now()
+                                          order by enqueued_at
+                                          limit (select $2::bigint)) as soonest
+                                  where status = 'SLEEPING'
+                                  limit 1) as next
+            "#,
+            destinations as &[&str],
+            COUNT_MAX,
+        );
+        Ok(waits.fetch_all(db).fault_point("pipeline::next_waits").await?)
+    }
 }
 
 /// What the operator who last paused each of `destinations` gave as the reason.

@@ -5,5 +5,6 @@ select answer as "answer!", ceil(extract(epoch from wait) * 1000)::bigint as wai
        workflow_generation, send_at, sequence, claimed_by, lease_until, attempt_count, max_attempts, blocked_count,
        deferred_count, enqueued_at, (date_part('epoch', now() - enqueued_at) * 1000)::bigint as age_ms, last_ending, last_error,
        dead_reason, payload::text, unset_fields::text, job_key, group_name, trace_header, artifact_key, artifact_offset,
-       artifact_length, dataset, window_start, window_generation, death::text, parent_id, step, checkpoint::text, parts::text
+       artifact_length, dataset, window_start, window_generation, death::text, parent_id, step, checkpoint::text, parts::text,
+       signals::text
   from tailcar_outbox.tailcar_claim_new_jobs($1, $2, $3)

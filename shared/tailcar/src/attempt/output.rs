@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -20,6 +21,15 @@ pub struct Output {
     is_step: bool,
 }
 
+/// What the next step of a job waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wait {
+    pub(crate) signal: Option<String>,
+    pub(crate) time: Duration,
+    /// Whether the signal can no longer come after `time`.
+    pub(crate) is_timeout: bool,
+}
+
 impl Output {
     /// Fails permanently if `result` cannot be stored.
     pub(crate) fn result<T: Serialize + DeserializeOwned>(result: &T) -> Result<Self, Failure> {
@@ -31,6 +41,7 @@ impl Output {
     pub(crate) fn step<T: Serialize + DeserializeOwned>(
         checkpoint: &T,
         progress: Option<Progress>,
+        wait: Option<&Wait>,
     ) -> Result<Self, Failure> {
         let text = output_text(checkpoint, "checkpoint").map_err(|why| Self::refused(true, why))?;
         let mut fields = vec![format!(r#""checkpoint":{text}"#)];
@@ -41,6 +52,14 @@ impl Output {
                 |_| Self::refused(true, payload::Refusal("its progress must be below 2^63".to_owned()));
             let count = count.map(i64::try_from).transpose().map_err(too_large)?;
             fields.extend(count.map(|count| format!(r#""{name}":{count}"#)));
+        }
+        if let Some(Wait { signal, time, is_timeout }) = wait {
+            let field = if *is_timeout { "timeout" } else { "sleep" };
+            fields.push(format!(
+                r#""wait_for":{},"{field}":{}"#,
+                serde_json::json!(signal),
+                time.as_secs_f64()
+            ));
         }
         Ok(Self { json: format!("{{{}}}", fields.join(",")).into(), is_step: true })
     }

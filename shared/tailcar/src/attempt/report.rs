@@ -150,6 +150,7 @@ impl From<&Failure> for Report {
             Failure::Stale => {
                 Self::new(Kind::Permanent, "its subject has changed").reason(DeadReason::Stale.as_str())
             }
+            Failure::Unrunnable(_) => report(Kind::Unrunnable).reason("BAD_PAYLOAD"),
             Failure::Later { after, .. } => report(Kind::Later).wait(*after),
             Failure::Busy { after, .. } => report(Kind::Busy).wait(*after),
             Failure::GroupBusy { after, .. } => report(Kind::GroupBusy).wait(*after),

@@ -25,6 +25,8 @@ pub struct Declaration {
     backoff_cap: String,
     schedules: Vec<String>,
     failure_job_type: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_undo_job: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     received_queues: Vec<String>,
     digest: String,
@@ -41,6 +43,7 @@ impl Declaration {
             backoff_cap: interval_text(job_type.backoff.cap),
             schedules,
             failure_job_type: None,
+            has_undo_job: false,
             received_queues: Vec::new(),
             digest: String::new(),
         };
@@ -51,6 +54,12 @@ impl Declaration {
     #[must_use]
     pub fn on_failure(self, failure_job_type: Option<String>) -> Self {
         Self { failure_job_type, ..self }.digested()
+    }
+
+    /// Says whether the failure job is an undo job.
+    #[must_use]
+    pub fn undoing(self, has_undo_job: bool) -> Self {
+        Self { has_undo_job, ..self }.digested()
     }
 
     /// Sets the queues of other services whose messages become jobs of this type.
@@ -73,11 +82,12 @@ pub async fn add_missing(db: impl PgExecutor<'_>, declarations: &[Declaration]) 
         -- job_types::write
         insert into tailcar_outbox.tailcar_job_type
                (job_type, destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, failure_job_type, digest,
-                held_until)
-        select *, now()
+                has_undo_job, held_until)
+        select job_type, destination, max_attempts, max_age, backoff_base, backoff_cap, schedules, failure_job_type, digest,
+               has_undo_job is true, now()
           from jsonb_to_recordset($1) as (job_type text, destination text, max_attempts integer, max_age interval,
                                           backoff_base interval, backoff_cap interval, schedules text[], failure_job_type text,
-                                          digest text)
+                                          digest text, has_undo_job boolean)
          order by job_type
             on conflict (job_type) do nothing
         "#,

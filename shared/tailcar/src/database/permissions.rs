@@ -20,20 +20,20 @@ pub(super) async fn default_grants(connection: &mut PgConnection) -> sqlx::Resul
     sqlx::query_scalar!(
         r#"
         -- permissions::default_grants
-        with objects (kind, type, name, schema, owner, acl) as (
-            select 'table', 'r', relname, relnamespace, relowner, relacl from pg_class where relname = any($1::text[])
+        with objects (kind, type, catalog, id, schema, owner, acl) as (
+            select 'table', 'r', tableoid, oid, relnamespace, relowner, relacl from pg_class where relname = any($1::text[])
             union all
-            select 'sequence', 'S', relname, relnamespace, relowner, relacl
+            select 'sequence', 'S', tableoid, oid, relnamespace, relowner, relacl
               from pg_class
              where relkind = 'S'
                and oid in (select objid from pg_depend join pg_class as owner on owner.oid = refobjid where owner.relname = any($1))
             union all
-            select 'function', 'f', proname, pronamespace, proowner, proacl
+            select 'function', 'f', tableoid, oid, pronamespace, proowner, proacl
               from pg_proc
              where starts_with(proname, 'tailcar_') and prosecdef
         ), revokes as (
             select role, format('revoke all on %s %s from %s;', kind,
-                                string_agg(distinct format('%s.%I', schema::regnamespace, name), ', '), role) as statement
+                                string_agg(distinct (pg_identify_object(catalog, id, 0)).identity, ', '), role) as statement
               from objects, aclexplode(acl), coalesce(nullif(grantee, 0)::regrole::text, 'public') as role
              where schema = 'tailcar_outbox'::regnamespace and grantee <> owner and not starts_with(role, 'tailcar_')
                and grantee in (select (aclexplode(defaclacl)).grantee

@@ -64,6 +64,9 @@ pub enum Failure {
         /// The error of the service that was busy.
         source: Box<dyn Error + Send + Sync>,
     },
+    /// This release cannot read what the job was given, such as a signal. The job keeps its attempt, and waits about an hour for a
+    /// release that can. Then it becomes DEAD(`BAD_PAYLOAD`).
+    Unrunnable(Box<dyn Error + Send + Sync>),
 }
 
 impl Failure {
@@ -113,6 +116,7 @@ impl Failure {
     fn cause(&self) -> Option<&(dyn Error + Send + Sync + 'static)> {
         match self {
             Self::Transient(source)
+            | Self::Unrunnable(source)
             | Self::RetryAfter { source, .. }
             | Self::Permanent { source, .. }
             | Self::Later { source, .. }
@@ -129,6 +133,7 @@ impl Failure {
             Self::RetryAfter { after, .. } => Self::RetryAfter { after: *after, source },
             Self::Permanent { reason, .. } => Self::Permanent { reason: reason.clone(), source },
             Self::Stale => Self::Stale,
+            Self::Unrunnable(_) => Self::Unrunnable(source),
             Self::Later { after, .. } => Self::Later { after: *after, source },
             Self::Busy { after, .. } => Self::Busy { after: *after, source },
             Self::GroupBusy { after, .. } => Self::GroupBusy { after: *after, source },

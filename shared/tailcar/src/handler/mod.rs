@@ -21,6 +21,7 @@ pub(crate) mod hook;
 mod job;
 pub(crate) mod mode;
 pub(crate) mod output;
+mod signals;
 mod start;
 pub(crate) mod stop;
 mod two_steps;
@@ -42,6 +43,7 @@ pub use self::output::{Step, with_output};
 pub use self::start::Start;
 pub use self::stop::StopSignal;
 pub use self::two_steps::prepare_and_apply;
+pub use crate::attempt::output::Wait;
 use crate::job::JobType;
 
 /// The trait behind every handler. Implement it to choose a [`FinishMode`]. Otherwise [`external`](super::external()),

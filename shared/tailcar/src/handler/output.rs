@@ -7,12 +7,13 @@
 //! steps cannot start one of its jobs afresh.
 
 use std::marker::PhantomData;
+use std::time::Duration;
 
 use sqlx::PgConnection;
 
 use super::{Failure, FinishMode, Handler, Job};
-use crate::attempt::output::Output;
-use crate::job::{JobType, Progress, Returns, Steps, payload};
+use crate::attempt::output::{Output, Wait};
+use crate::job::{JobType, Progress, Returns, Signal, Steps, payload};
 
 /// What the handler of a job type with [`Steps`] returns. `R` is the type's [result](Returns), if it declares one.
 ///
@@ -41,7 +42,7 @@ use crate::job::{JobType, Progress, Returns, Steps, payload};
 ///
 /// A checkpoint commits with the rows of its step, so those are written **exactly once**. Each step has its own attempts and its
 /// own timeout.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "a step is committed only if the handler returns it"]
 #[non_exhaustive]
 pub enum Step<C, R = ()> {
@@ -52,6 +53,34 @@ pub enum Step<C, R = ()> {
     ContinueWith(C, Progress),
     /// Completes the job, with this result.
     Done(R),
+    /// Like `Continue`, but the next step waits. [`sleep`](Self::sleep), [`wait`](Self::wait) and
+    /// [`sleep_or_wake`](Self::sleep_or_wake) make it.
+    Wait(C, Wait),
+}
+
+/// A waiting job costs no process and no message, does not age, and frees its place under a concurrency limit. It holds its ordered
+/// group, so its signal must come from outside that.
+impl<C, R> Step<C, R> {
+    /// Commits the step, and runs the next one after `time`.
+    pub fn sleep(checkpoint: C, time: Duration) -> Self {
+        Self::Wait(checkpoint, Wait { signal: None, time, is_timeout: false })
+    }
+
+    /// Commits the step, and runs the next one once `signal` has come, at once if it is there already. After `timeout` the next step
+    /// runs without it, and it can never come. [`Job::signal`] tells which has happened.
+    #[expect(clippy::needless_pass_by_value, reason = "a signal is usually a constant")]
+    pub fn wait<T>(checkpoint: C, signal: Signal<T>, timeout: Duration) -> Self {
+        Self::Wait(
+            checkpoint,
+            Wait { signal: Some(signal.name().to_owned()), time: timeout, is_timeout: true },
+        )
+    }
+
+    /// Like [`wait`](Self::wait), but the signal can still come after `time`. Use it to remind somebody, and then wait again.
+    #[expect(clippy::needless_pass_by_value, reason = "a signal is usually a constant")]
+    pub fn sleep_or_wake<T>(checkpoint: C, signal: Signal<T>, time: Duration) -> Self {
+        Self::Wait(checkpoint, Wait { signal: Some(signal.name().to_owned()), time, is_timeout: false })
+    }
 }
 
 /// What a handler's returned type says about its jobs.
@@ -151,8 +180,9 @@ fn output_of_step<P: Steps + Yields<R, Kind>, R, Kind>(
     step: &Step<P::Checkpoint, R>,
 ) -> Result<Option<Output>, Failure> {
     match step {
-        Step::Continue(checkpoint) => Output::step(checkpoint, None).map(Some),
-        Step::ContinueWith(checkpoint, progress) => Output::step(checkpoint, Some(*progress)).map(Some),
+        Step::Continue(checkpoint) => Output::step(checkpoint, None, None).map(Some),
+        Step::ContinueWith(checkpoint, progress) => Output::step(checkpoint, Some(*progress), None).map(Some),
+        Step::Wait(checkpoint, wait) => Output::step(checkpoint, None, Some(wait)).map(Some),
         Step::Done(result) => P::output(result),
     }
 }

@@ -32,7 +32,7 @@ pub(crate) fn dead_reason(error: &(dyn std::error::Error + 'static)) -> Option<&
 pub(super) fn record_asked(error: &Error) {
     LAST_ASKED.set(match error {
         Error::Conflict(_) => Some(JOB_CONFLICT),
-        Error::Payload(_) | Error::Parts(_) | Error::Schedule(_) => Some(BAD_PAYLOAD),
+        Error::Payload(_) | Error::Parts(_) | Error::Signal(_) | Error::Schedule(_) => Some(BAD_PAYLOAD),
         Error::Event(_) => Some(BAD_EVENT),
         _ => None,
     });

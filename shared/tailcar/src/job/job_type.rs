@@ -44,6 +44,8 @@ pub struct JobType {
     pub backoff: Backoff,
     /// How long the handler may run in one attempt. With `None`, a worker's default timeout applies.
     pub timeout: Option<Duration>,
+    /// The type whose jobs this one [undoes](super::Undo).
+    pub(crate) undoes: Option<&'static str>,
 }
 
 impl JobType {
@@ -58,6 +60,7 @@ impl JobType {
             max_age: None,
             backoff: Backoff::DEFAULT,
             timeout: None,
+            undoes: None,
         }
         .retry_for(RETRY_FOR)
     }

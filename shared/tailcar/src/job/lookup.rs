@@ -1,5 +1,8 @@
 //! Looks up a job's state. A service that enqueues jobs can do that without permission to read the job's row.
 
+use std::fmt;
+
+use serde::{Serialize, Serializer};
 use sqlx::PgExecutor;
 
 use super::words::words;
@@ -13,7 +16,7 @@ words! {
     JobState {
         /// The job is not due yet.
         Scheduled = "scheduled",
-        /// The job is a parent, and some of its parts have not ended.
+        /// The job sleeps, or waits for a signal or for its parts.
         Waiting = "waiting",
         /// The job is due, and is waiting for its first attempt, or for that of its next step.
         Queued = "queued",
@@ -27,6 +30,18 @@ words! {
         Dead = "dead",
         /// The job was cancelled, and none of its handler's rows were committed, except those of its earlier steps.
         Cancelled = "cancelled",
+    }
+}
+
+impl fmt::Display for JobState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+impl Serialize for JobState {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.as_str())
     }
 }
 

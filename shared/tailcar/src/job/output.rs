@@ -1,5 +1,7 @@
 //! The traits with which a job type declares its result and its checkpoint.
 
+use std::fmt;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -50,7 +52,7 @@ pub trait Steps: Payload {
 }
 
 /// How much of a job's work is committed, in a unit that the job chooses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Progress {
     /// The work that is done.
@@ -63,5 +65,15 @@ impl Progress {
     /// Returns the progress `done` of `total`. Pass `None` if the total is not known.
     pub fn new(done: u64, total: impl Into<Option<u64>>) -> Self {
         Self { done, total: total.into() }
+    }
+}
+
+/// Shows `3 of 10`, or `3` if the total is not known.
+impl fmt::Display for Progress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.total {
+            Some(total) => write!(f, "{} of {total}", self.done),
+            None => write!(f, "{}", self.done),
+        }
     }
 }

@@ -16,6 +16,8 @@ words! {
         /// The job has not been claimed since it was enqueued, rescheduled, or redriven (revived by an operator), or since its
         /// last step.
         Pending = "PENDING",
+        /// The job has not been claimed since a step that sleeps or waits for a signal.
+        Sleeping = "SLEEPING",
         /// A consumer or a worker holds the job until its lease ends. That holder completes it, has it retried, gives it back
         /// without using an attempt, or makes it DEAD. After the lease has ended, anybody may claim the job again.
         Claimed = "CLAIMED",

@@ -38,13 +38,22 @@ pub struct Status<P = ()> {
 }
 
 impl<P: Returns> Status<P> {
-    /// Returns the job's result, or `None` unless the job has succeeded with one.
+    /// Returns the job's result, or `None` unless the job has succeeded.
     ///
     /// # Errors
     ///
-    /// [`Error::UnreadableResult`] if the stored result does not have the declared type.
+    /// [`Error::UnreadableResult`] if the stored result does not have the declared type, or if the job has succeeded without
+    /// one, since its handler returns `()`.
     pub fn result(&self) -> Result<Option<P::Output>, Error> {
-        self.result_as()
+        match self.result_as()? {
+            None if self.state == JobState::Succeeded => {
+                Err(Error::UnreadableResult(serde::de::Error::custom(format!(
+                    "job {} has succeeded without a result: have its handler return the type's `Output`",
+                    self.id
+                ))))
+            }
+            result => Ok(result),
+        }
     }
 }
 

@@ -16,7 +16,7 @@ use super::payload::{self, Refusal};
 use super::write::{Row, json, write};
 use super::{
     Cancellation, Conflict, Enqueued, Error, Identity, JobId, JobState, JobType, ListedPart, NewJob,
-    Rescheduling, ScheduleChange, Status, StoredSchedule, status, stored_schedule,
+    Rescheduling, ScheduleChange, Signal, Signalled, Status, StoredSchedule, status, stored_schedule,
 };
 
 /// The payload of a job type: the job's arguments, which must serialize to a JSON object of at most 1 MiB. Use a struct with named
@@ -130,6 +130,16 @@ pub trait Payload: Serialize + DeserializeOwned + Send + Sync + 'static {
     ) -> impl Future<Output = Result<Option<Status<Self>>, Error>> + Send {
         let id = keyed::<Self>(key.as_ref()).job_id();
         async move { status::wait(db, &id, limit).await }
+    }
+
+    /// Sends a signal to the job of this type with `key`, provided that `tx` commits. See [`signal`](super::signal()).
+    fn signal<T: Serialize + DeserializeOwned>(
+        tx: &mut PgConnection,
+        key: impl AsRef<str>,
+        signal: Signal<T>,
+        value: &T,
+    ) -> impl Future<Output = Result<Signalled, Error>> + Send {
+        super::signal::send(tx, keyed::<Self>(key.as_ref()).job_id(), signal, value)
     }
 
     /// Returns a page of the parts of the parent of this type with `key`. See [`list_parts`](super::list_parts()).

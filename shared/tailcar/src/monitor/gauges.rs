@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chrono::{DateTime, Utc};
-use sqlx::{Executor, PgExecutor, PgPool, Postgres, Transaction};
+use sqlx::{Executor, PgConnection, PgExecutor, PgPool, Postgres, Transaction};
 
 use crate::Error;
 use crate::fault::FaultPoint;
@@ -27,7 +27,7 @@ pub const COUNT_MAX: i64 = 2_000;
 /// Begins a transaction whose statements all see one snapshot, so that a job which starts or ends meanwhile has the same state in
 /// each of them. Take no second connection before its [`end`], since the pool may have only one.
 ///
-/// It turns off JIT compilation. [`unfinished`], [`scheduled`] and [`new_events`] hide their `limit` values from the planner. With
+/// It turns off JIT compilation. [`unfinished`], [`not_due`] and [`new_events`] hide their `limit` values from the planner. With
 /// a large backlog it therefore overestimates their cost, and would spend a second compiling each. Tailcar's Lambda functions turn
 /// JIT off for their whole sessions, but a worker uses the service's own pool, where it may be on.
 pub(crate) async fn begin(db: &PgPool) -> Result<Transaction<'static, Postgres>, Error> {
@@ -108,11 +108,19 @@ pub async fn unfinished(db: impl PgExecutor<'_>) -> Result<Vec<Unfinished>, Erro
     first_unfinished(db, true).await
 }
 
-/// How many jobs of each destination are not due yet.
-pub(crate) async fn scheduled(db: impl PgExecutor<'_>) -> Result<BTreeMap<String, u64>, Error> {
-    let mut counts = BTreeMap::new();
-    for jobs in first_unfinished(db, false).await? {
-        *counts.entry(jobs.destination).or_default() += jobs.count;
+/// How many jobs of each destination are not due yet. None of them has an age.
+#[derive(Default)]
+pub(crate) struct NotDue {
+    pub scheduled: BTreeMap<String, u64>,
+    /// Those that sleep, or wait for a signal or for their parts.
+    pub waiting: BTreeMap<String, u64>,
+}
+
+pub(crate) async fn not_due(tx: &mut PgConnection) -> Result<NotDue, Error> {
+    let mut counts = NotDue { waiting: waiting(&mut *tx).await?, ..NotDue::default() };
+    for jobs in first_unfinished(tx, false).await? {
+        let of_state = if jobs.status == "SLEEPING" { &mut counts.waiting } else { &mut counts.scheduled };
+        *of_state.entry(jobs.destination).or_default() += jobs.count;
     }
     Ok(counts)
 }

@@ -12,7 +12,8 @@ with recursive place (destination) as (
       from place
      where place.destination is not null
 )
-select place.destination as "destination!", job_type as "job_type!", status as "status!", count(*) as "count!",
+select place.destination as "destination!", job_type as "job_type!",
+       case when $2 and status = 'SLEEPING' then 'PENDING' else status end as "status!", count(*) as "count!",
        count(*) filter (where is_parked) as "parked!", (extract(epoch from now() - min(since)) * 1000)::bigint as "oldest_ms!"
   from place
  -- Separate branches, since `(enqueued_at <= now()) = $2` would be no range of the index.
@@ -71,5 +72,5 @@ select place.destination as "destination!", job_type as "job_type!", status as "
          order by group_name, tailcar_turn.place
          limit (select $1::bigint))
        ) as oldest
- group by place.destination, job_type, status
- order by place.destination, job_type, status
+ group by 1, 2, 3
+ order by 1, 2, 3

@@ -21,6 +21,7 @@ impl Pipeline {
             job_types::Declaration::new(job_type, self.periodic.schedules_of(job_type.name))
                 .receiving(subscriptions.map(|each| each.queue.clone()).collect())
                 .on_failure(self.failure_jobs.of(job_type.name).map(str::to_owned))
+                .undoing(self.failure_jobs.has_undo_job(job_type.name))
         };
         let of_destination = |name: &str| {
             limits::Declaration::with_job_types(

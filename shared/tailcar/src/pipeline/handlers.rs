@@ -79,6 +79,9 @@ impl Pipeline {
     ) -> Self {
         let make: MakeHandler = Box::new(|start| Box::pin(async { Ok(Box::new(make(start).await?) as _) }));
         self.handlers.push((job_type, make));
+        if let Some(original) = job_type.undoes {
+            self.add_failure_job(original, job_type.name, true, format!("the handler of {}", job_type.name));
+        }
         self
     }
 

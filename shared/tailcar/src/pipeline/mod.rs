@@ -132,10 +132,10 @@ impl Pipeline {
     /// obsolete.
     ///
     /// If an operator redrives the dead job, which runs it again, before its failure job starts, the failure job is skipped. Both
-    /// job types need a handler in this pipeline.
+    /// job types need a handler in this pipeline. To take back a job's work, use [an undo job](crate::Undoable) instead.
     #[track_caller]
     pub fn on_failure(mut self, job_type: &str, failure_type: &str) -> Self {
-        self.add_failure_job(job_type, failure_type, Location::caller());
+        self.add_failure_job(job_type, failure_type, false, Location::caller());
         self
     }
 
@@ -242,8 +242,14 @@ impl Pipeline {
         run::locally_until(self, db, stop).await
     }
 
-    fn add_failure_job(&mut self, job_type: &str, failure_type: &str, place: impl fmt::Display) {
-        self.mistakes.extend(self.failure_jobs.add(job_type, failure_type, place).err());
+    fn add_failure_job(
+        &mut self,
+        job_type: &str,
+        failure_type: &str,
+        is_undo: bool,
+        place: impl fmt::Display,
+    ) {
+        self.mistakes.extend(self.failure_jobs.add(job_type, failure_type, is_undo, place).err());
     }
 }
 

@@ -192,3 +192,15 @@ mod long {
         assert!(["a1099", "a1100"].iter().all(|key| sent.iter().any(|sent| sent == key)));
     }
 }
+
+#[testkit::test(OwnSchema)]
+async fn group_stays_paused_when_an_old_message_of_its_job_returns(db: PgPool) {
+    let outbox = Outbox::new(db, &[], &["a1"]).await;
+    outbox.send().await;
+    outbox.throttle("a1").await;
+
+    outbox.execute("select tailcar_resend(array[job_id], array[now()], 'returned') from outbox").await;
+
+    outbox.add(&["a2"]).await;
+    assert_eq!(outbox.send().await, NONE);
+}

@@ -1,7 +1,7 @@
 //! The SQL of parts and steps, with one move at a time. `steps/` runs them in real hosts.
 
 mod cancelling;
-mod fixtures;
+pub mod fixtures;
 mod limits;
 mod moving;
 mod racing;

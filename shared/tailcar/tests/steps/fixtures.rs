@@ -140,7 +140,7 @@ impl Host {
         let (consumer, is_stopped) = (Consumer::new(pool, handler), Cell::new(false));
         let deliver = async {
             while !is_stopped.get() {
-                consumer.consume(db, &due(db).await, MINUTE).await;
+                consumer.consume(db, &due(db, "%").await, MINUTE).await;
                 tokio::time::sleep(SOON).await;
             }
         };
@@ -152,10 +152,10 @@ impl Host {
     }
 }
 
-/// Returns the jobs whose messages a queue would deliver now.
-async fn due(db: &PgPool) -> Vec<JobId> {
+/// Returns the jobs whose messages a queue would deliver now, of the types that are like `job_type`.
+pub async fn due(db: &PgPool, job_type: &str) -> Vec<JobId> {
     let due = sqlx::query_scalar::<_, String>(
-        "select job_id from outbox where coalesce(lease_until, next_attempt_at) <= now() order by sequence",
+        "select job_id from outbox where coalesce(lease_until, next_attempt_at) <= now() and job_type like $1 order by sequence",
     );
-    due.fetch_all(db).await.unwrap().iter().map(|id| id.parse().unwrap()).collect()
+    due.bind(job_type).fetch_all(db).await.unwrap().iter().map(|id| id.parse().unwrap()).collect()
 }

@@ -1,7 +1,7 @@
 //! Results, steps and parts through the Rust library, in Lambda's consumer and in a worker.
 
 mod crawling;
-mod fixtures;
+pub mod fixtures;
 mod following;
 mod kit;
 mod once;

@@ -95,6 +95,7 @@ impl Subjects<'_> {
             Case::Reconciler => self.lose_messages(functions).await,
             Case::Cancel | Case::Canceller | Case::RunNow => self.schedule().await,
             Case::Move => self.misplace_family(functions).await,
+            Case::Signal | Case::Signaller => self.begin_wait(functions).await,
             Case::Rescheduler => {
                 self.send(functions, &["succeed"]).await?;
                 self.run("update outbox set status = 'RETRY', next_attempt_at = now() + interval '1 year' where status = 'PENDING'").await
@@ -239,6 +240,12 @@ impl Subjects<'_> {
                    parts => '[{"job_type": "long", "payload": {"adds_part": true}, "destination": "misnamed"}]')"#,
         )
         .await
+    }
+
+    async fn begin_wait(&self, functions: &mut Functions<'_>) -> Result<()> {
+        family::waiting(&self.name()).enqueue(&mut *self.world.db.acquire().await?).await?;
+        functions.relay().await?;
+        functions.consume().await.map(drop)
     }
 
     async fn send_before_pause(&self, functions: &mut Functions<'_>) -> Result<()> {

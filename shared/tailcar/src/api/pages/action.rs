@@ -68,6 +68,7 @@ fn effect(action: Action) -> Option<&'static str> {
         Action::Move => {
             "Each job goes to the destination that its type has now, with its attempts reset. It keeps its id, key and parts."
         }
+        Action::Signal => "A signal is decided once, so it cannot be changed or taken back.",
         Action::Inspect | Action::Delete | Action::Copy | Action::Pause | Action::Resume => return None,
     })
 }

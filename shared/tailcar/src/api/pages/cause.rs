@@ -20,7 +20,7 @@ pub async fn show(State(db): State<PgPool>, Path(id): Path<String>) -> Result<Ma
     let ids: Vec<_> = cause.job_ids.iter().map(String::as_str).collect();
     let newest = JobList::of_ids(&db, &ids).await?.jobs;
     let now = pipeline::now(&db).await?;
-    let actions = if cause.past_parts == cause.jobs { &["dismiss"] } else { actions_for(JobState::Dead) };
+    let actions = if cause.past_redriving == cause.jobs { &["dismiss"] } else { actions_for(JobState::Dead) };
     let body = html! {
         div.row.spread {
             h1 { (plural(at_least(cause.jobs, cause.is_capped), "dead job")) " in " (cause.destination) }

@@ -75,7 +75,12 @@ async fn of_job(db: PgPool, id: String, json: String, permission: Permission) ->
             .then_some("move"),
     );
     let parent_state = rows["parent"]["state"].as_str();
-    actions.retain(|action| *action != "redrive" || parent_state.is_none_or(|state| state == "waiting"));
+    let is_undone = rows["is_undone"] == true;
+    actions.retain(|action| {
+        *action != "redrive" || !is_undone && parent_state.is_none_or(|state| state == "waiting")
+    });
+    actions
+        .extend((job.state == JobState::Waiting && rows["step"]["is_sleeping"] == true).then_some("run_now"));
     if permission.is_granted(&db).await? {
         let is_unreleased = rows["parts"].is_object() && rows["parts"]["released_at"].is_null();
         actions.extend((job.job_type != "tailcar-event" && !is_unreleased).then_some("copy"));
@@ -83,7 +88,7 @@ async fn of_job(db: PgPool, id: String, json: String, permission: Permission) ->
     }
     let body = html! {
         div.row.spread { h1 { (title) " " (badge(&job)) } (action_buttons(&actions, &[("job_id", &id)])) }
-        @if let Some(reason) = open_reason { (cause::banner(reason, job.error.as_deref(), &advice(&db, &job, reason, parent_state).await?)) }
+        @if let Some(reason) = open_reason { (cause::banner(reason, job.error.as_deref(), &advice(&db, &job, reason, parent_state, is_undone).await?)) }
         @if let Some(explanation) = &explanation { (reason(explanation, &rows)) }
         (progress::section(&rows))
         div.cards {
@@ -108,11 +113,13 @@ async fn advice(
     job: &ListedJob,
     reason: &str,
     parent_state: Option<&str>,
+    is_undone: bool,
 ) -> Result<String, Problem> {
     let job_ids = [job.job_id.as_str()];
     let is_done = !causes::done_by_copies(db, &job_ids).await?.is_empty();
     let advice = match parent_state {
         _ if is_done => causes::DONE_BY_COPY,
+        _ if is_undone => causes::UNDONE,
         None | Some("waiting") => causes::advice(reason, job.error.as_deref()),
         Some(_) => causes::OF_RELEASED_PARENT,
     };
@@ -196,12 +203,18 @@ fn facts(job: &ListedJob, rows: &Value, is_paused: bool, worker: Option<&Worker>
             }
             dt { "Attempts" } dd { (job.attempts) " of " (job.max_attempts) }
             @if let Some(dead) = rows["job"]["death"]["job_id"].as_str() {
-                dt { "Failure job of" } dd { (job_link(dead)) " (died: " (text(&rows["job"]["death"]["reason"])) ")" }
+                dt { @if rows["job"]["death"]["is_undo"] == true { "Undo job of" } @else { "Failure job of" } }
+                dd { (job_link(dead)) " (died: " (text(&rows["job"]["death"]["reason"])) ")" }
             }
             @for (name, field) in [("Failure job", "failure_jobs"), ("Copy", "copies")] {
                 @for other in list(&rows[field]) {
-                    dt { (name) } dd { (job_link(text(&other["job_id"]))) " (" (text(&other["state"])) ")" }
+                    dt { @if other["is_undo"] == true { "Undo job" } @else { (name) } } dd { (job_link(text(&other["job_id"]))) " (" (text(&other["state"])) ")" }
                 }
+            }
+            @if rows["is_undone"] == true { dt { "Undone" } dd.text { "Yes, so it never runs again" } }
+            @for signal in list(&rows["signals"]) {
+                dt { "Signal" }
+                dd { code { (text(&signal["name"])) } " " @if let Some(value) = signal["value"].as_str() { code.clamp { (value) } } @else { "timed out" } }
             }
             @if let Some(worker) = worker {
                 dt { "Worker" } dd { a.text href={ (address("/pipeline/workers#worker-")) (worker.worker_id) } { (worker.name()) } }
@@ -322,6 +335,15 @@ fn present<'a>(job: &ListedJob, rows: &'a Value, now: DateTime<Utc>) -> Entry<'a
         JobState::Scheduled => ("other", "Scheduled to run".to_owned()),
         JobState::Queued | JobState::Retrying if !rows["turn"].is_null() => {
             ("quiet", "Waiting for its turn".to_owned())
+        }
+        JobState::Waiting if rows["step"]["is_sleeping"] == true => {
+            let signal = rows["step"]["awaits"].as_str();
+            (
+                "other",
+                signal.map_or("Sleeping until".to_owned(), |name| {
+                    format!("Waiting for the signal {name:?} until")
+                }),
+            )
         }
         JobState::Waiting => ("other", "Waiting for its parts".to_owned()),
         JobState::Queued if is_unsent => ("quiet", "Waiting in the outbox".to_owned()),

@@ -39,9 +39,9 @@ pub fn dead_jobs(each: &Destination, evidence: &Evidence) -> Option<Finding> {
         format!("{} in {name}{of_type}", plural(at_least(each.dead, is_capped(each.dead)), "dead job"));
     let (advice, link) = if largest.jobs == each.dead || largest.advice == IN_REMOVED_DESTINATION {
         (largest.advice, largest.link())
-    } else if causes.iter().any(|cause| cause.past_parts > 0) {
+    } else if causes.iter().any(|cause| cause.past_redriving > 0) {
         (
-            "They have several causes, and some are parts that can no longer be redriven. `tailcar dead` has advice for each cause.",
+            "They have several causes, and some can no longer be redriven. `tailcar dead` has advice for each cause.",
             "/pipeline#dead".to_owned(),
         )
     } else {

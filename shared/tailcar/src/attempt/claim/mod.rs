@@ -192,6 +192,8 @@ pub struct ClaimedJob {
     pub checkpoint: Option<String>,
     /// How the job's parts had ended when it was released, if it is a parent.
     pub parts: Option<PartCounts>,
+    /// The job's decided signals as JSON text, if it has any.
+    pub signals: Option<String>,
 }
 
 /// The job that a message names, and how often that job had been redriven when the message was sent.

@@ -54,6 +54,7 @@ pub(crate) struct Row {
     pub step: Option<i32>,
     pub checkpoint: Option<String>,
     pub parts: Option<String>,
+    pub signals: Option<String>,
 }
 
 impl Row {
@@ -136,6 +137,7 @@ impl Row {
             step: self.step.map_or(0, i32::unsigned_abs),
             checkpoint: self.checkpoint,
             parts: self.parts.as_deref().and_then(PartCounts::parse),
+            signals: self.signals,
         })
     }
 }

@@ -51,6 +51,7 @@ impl ClaimedJob {
             step: 0,
             checkpoint: None,
             parts: None,
+            signals: None,
         })
     }
 }

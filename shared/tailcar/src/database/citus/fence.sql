@@ -3,11 +3,12 @@
 -- Citus chooses two-phase commit when it begins to copy rows into one of its tables, even if none follows. Such a copy
 -- reaches no shard, so one table on the coordinator serves every node, wherever shards move and whichever node is down.
 with fenced (relation, events) as (values
-    -- Enqueuing, publishing, completing, continuing, cancelling and rescheduling. Turns, notes and checkpoints change only together
-    -- with one of these.
+    -- Enqueuing, publishing, completing, continuing, signalling, cancelling and rescheduling. Turns, notes and checkpoints change only
+    -- together with one of these.
     ('job', 'insert'),
     ('integration_event', 'insert'),
     ('job_success', 'insert'),
+    ('job_signal', 'insert'),
     ('job_death', 'insert or update or delete'),
     ('outbox', 'update of enqueued_at'),
     ('job_waiting', 'update of run_at'),

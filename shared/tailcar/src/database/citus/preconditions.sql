@@ -7,7 +7,7 @@ declare
           join pg_proc on pronamespace = relnamespace and proname = 'tailcar_insert_jobs'
          where relnamespace::regnamespace::text = 'tailcar_outbox'
                and relname in ('outbox', 'job_success', 'job_death', 'job_artifact', 'integration_event', 'tailcar_stored_schedule',
-                               'job_step', 'job_waiting', 'job_parent', 'job_part_note')
+                               'job_signal', 'job_step', 'job_waiting', 'job_parent', 'job_part_note')
             or relname in ('artifact', 'collection_window', 'job', 'job_failure', 'outbox_event', 'lane', 'quarantined_message',
                            'operator_action', 'tailcar_runner', 'tailcar_schedule', 'tailcar_throughput',
                            'tailcar_start_failure', 'tailcar_job_type', 'tailcar_turn', 'tailcar_limit', 'tailcar_group_note',

@@ -56,7 +56,7 @@ for renewal in
          where 'outbox'::regclass <> all(existing) and grantee not in (0, outbox_owner)
     )
     select format('grant %s on outbox, job_success, job_death, job_artifact, job_step, job_waiting, job_parent, job_part_note, jobs, '
-                  'tailcar_job_detail, tailcar_messages to %s', privilege_type, grantee)
+                  'job_signal, tailcar_bookmark, tailcar_job_detail, tailcar_messages to %s', privilege_type, grantee)
       from granted
      where is_whole and privilege_type in ('SELECT', 'UPDATE', 'DELETE')
     union all
@@ -83,7 +83,7 @@ for renewal in
           from (values ('tailcar_insert_jobs_as_owner', '{tailcar_set_schedule, tailcar_remove_schedule, tailcar_get_schedule,
                                                           tailcar_insert_parts, tailcar_enqueue_parent, tailcar_add_parts}'),
                        ('tailcar_job_state', '{tailcar_job_status, tailcar_list_parts}'),
-                       ('tailcar_cancel_job', '{tailcar_cancel_parts}'),
+                       ('tailcar_cancel_job', '{tailcar_cancel_parts, tailcar_signal}'),
                        ('tailcar_finish', '{tailcar_continue, tailcar_finish_with}'),
                        ('tailcar_complete_or_fail', '{tailcar_complete_with}'),
                        ('tailcar_revive', '{tailcar_lock_parents, tailcar_move_jobs}')) as related (name, functions)
@@ -103,12 +103,13 @@ for renewal in
 loop
     execute renewal;
 end loop;
--- Since 0.3, reading the notes of parents takes two more tables.
+-- Since 0.3, reading the notes of parents takes two more tables, and signals go with checkpoints.
 for renewal in
-    select distinct format('grant select on job_waiting, tailcar_bookmark to %s', grantee::regrole)
-      from pg_class, aclexplode(relacl)
-     where oid = 'job_part_note'::regclass and 'job_part_note_by_writer'::regclass <> all(existing)
-       and privilege_type = 'SELECT' and grantee not in (0, outbox_owner)
+    select distinct format('grant select on %s to %s', added, grantee::regrole)
+      from (values ('job_part_note'::regclass, 'job_waiting, tailcar_bookmark'), ('job_step', 'job_signal')) as related (known, added)
+      join pg_class on oid = known
+     cross join aclexplode(relacl)
+     where 'job_signal'::regclass <> all(existing) and privilege_type = 'SELECT' and grantee not in (0, outbox_owner)
 loop
     execute renewal;
 end loop;

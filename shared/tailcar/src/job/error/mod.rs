@@ -36,6 +36,8 @@ pub enum Error {
     /// The database has refused parts, for the reason in the text. Their parent does not exist or no longer waits, they are nested
     /// too deeply, or it counts dead parts although they run in order. Roll the transaction back.
     Parts(String),
+    /// A signal was refused, for the reason in the text. Roll the transaction back.
+    Signal(String),
     /// A job's stored result does not have the type that it was read as.
     UnreadableResult(serde_json::Error),
     /// The schedule is invalid, for example because a user has mistyped its cron expression or time zone. Nothing was written, and
@@ -77,8 +79,10 @@ impl fmt::Display for Error {
             Self::ArtifactReclaimed => f.write_str("the sweeper has reclaimed the artifact"),
             Self::Conflict(conflict) => fmt::Display::fmt(conflict, f),
             Self::Payload(InvalidJob { id, reason }) => write!(f, "cannot enqueue job {id}: {reason}"),
-            Self::Parts(why) => f.write_str(why),
-            Self::UnreadableResult(_) => f.write_str("the job's result does not have the expected type"),
+            Self::Parts(why) | Self::Signal(why) => f.write_str(why),
+            Self::UnreadableResult(_) => {
+                f.write_str("the job's result is missing, or does not have the expected type")
+            }
             Self::Schedule(invalid) => f.write_str(&invalid.message),
             Self::Event(_) => f.write_str("cannot publish the event"),
             Self::Migration(_) => f.write_str("failed to apply migrations"),
@@ -110,6 +114,7 @@ impl std::error::Error for Error {
             Self::UnreadableResult(source) => Some(source),
             Self::ArtifactReclaimed
             | Self::Parts(_)
+            | Self::Signal(_)
             | Self::Conflict(_)
             | Self::Payload(_)
             | Self::Schedule(_)
@@ -167,6 +172,7 @@ impl Error {
             | Self::Payload(_)
             | Self::Schedule(_)
             | Self::Parts(_)
+            | Self::Signal(_)
             | Self::UnreadableResult(_)
             | Self::Event(_)
             | Self::Migration(_)

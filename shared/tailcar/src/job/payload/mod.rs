@@ -44,9 +44,8 @@ pub(super) fn to_value<P: Serialize + DeserializeOwned>(payload: &P) -> Result<V
     Ok(value)
 }
 
-/// Returns the text to store for a result or a checkpoint, which follows the rules of a payload but may be any JSON value. `noun`
+/// Returns the text to store for a result, a checkpoint or a signal, which follows the rules of a payload but may be any JSON value. `noun`
 /// names it in a refusal.
-#[cfg(feature = "_engine")]
 pub(crate) fn output_text<T: Serialize + DeserializeOwned>(
     output: &T,
     noun: &str,

@@ -37,12 +37,10 @@ pub(in crate::job) fn stored(payload: &Value) -> Result<Box<RawValue>, Refusal> 
 
 /// Returns the text to send to PostgreSQL for a result or a checkpoint. Its size is measured with numbers as `jsonb` writes them,
 /// since the database checks it in that form.
-#[cfg(feature = "_engine")]
 pub(super) fn stored_output(output: &Value) -> Result<String, Refusal> {
     let text = expanded(output, true).filter(|text| text.get().len() <= crate::job::OUTPUT_BYTES_MAX);
-    text.map(|text| text.get().to_owned()).ok_or_else(|| {
-        Refusal("it exceeds 64 KiB; store the data elsewhere and return a reference".to_owned())
-    })
+    text.map(|text| text.get().to_owned())
+        .ok_or_else(|| Refusal("it exceeds 64 KiB; store the data elsewhere and refer to it".to_owned()))
 }
 
 fn expanded(payload: &Value, keeps_fractions: bool) -> Option<Box<RawValue>> {

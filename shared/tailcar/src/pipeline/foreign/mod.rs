@@ -33,7 +33,7 @@ use crate::{Backoff, JobRequest, JobType, Limit, Worker};
 
 /// The version of the private protocol between the CLI and the library: the JSON description, and the messages of a worker's child
 /// processes. Both sides must have the same version, so raise it with each change, here and in the library's `_pipeline.py`.
-pub const PROTOCOL: u32 = 10;
+pub const PROTOCOL: u32 = 11;
 
 /// Delivers messages to handlers that are written in another language, when a pipeline runs locally for development. On AWS,
 /// Lambda does this by invoking each destination's consumer function.
@@ -96,6 +96,8 @@ struct DescribedSchedule {
 struct DescribedFailureJob {
     job_type: String,
     failure_type: String,
+    #[serde(default)]
+    is_undo: bool,
     place: String,
 }
 
@@ -197,8 +199,8 @@ fn read(description: &str, processes: Option<&Arc<dyn Processes>>) -> Result<Pip
     for DescribedLimit { destination, rule, place } in limits {
         pipeline.add_limit(&destination, rule.into(), place);
     }
-    for DescribedFailureJob { job_type, failure_type, place } in failure_jobs {
-        pipeline.add_failure_job(&job_type, &failure_type, place);
+    for DescribedFailureJob { job_type, failure_type, is_undo, place } in failure_jobs {
+        pipeline.add_failure_job(&job_type, &failure_type, is_undo, place);
     }
     for DescribedSubscription { queue, job_type: name, place } in subscriptions {
         let job_type = pipeline.job_types().into_iter().find(|known| known.name == name);
@@ -249,6 +251,7 @@ impl From<DescribedType> for JobType {
             backoff: Backoff { base: seconds(described.backoff_base), cap: seconds(described.backoff_cap) },
             // Only the process that runs the handler can stop it, and the claim has to last until it has.
             timeout: Some(Duration::MAX),
+            undoes: None,
         }
     }
 }

@@ -84,6 +84,8 @@ pub struct Assignment {
     checkpoint: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     parts: Option<PartCounts>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    signals: Option<Box<RawValue>>,
     /// If this is set, the job is dead. The child then does not run it, but only logs and reports its death.
     pub dead_reason: Option<String>,
     /// The error that has killed the job, if it is dead.
@@ -176,6 +178,7 @@ impl Assignment {
             step: Some(job.step).filter(|step| *step > 0),
             checkpoint: job.checkpoint.and_then(|text| RawValue::from_string(text).ok()),
             parts: job.parts,
+            signals: job.signals.and_then(|text| RawValue::from_string(text).ok()),
             dead_reason: None,
             last_error: None,
         }

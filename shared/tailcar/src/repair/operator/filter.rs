@@ -23,7 +23,7 @@ pub struct Filter {
     pub dead_at_least: Option<Duration>,
     pub dead_at_most: Option<Duration>,
     /// The state that an unfinished job has to be in; a search for dead jobs ignores it. `None` matches all unfinished jobs
-    /// except those that are scheduled for later or wait for parts. With `parent`, it matches those too.
+    /// except those that are scheduled for later or waiting. With `parent`, it matches those too.
     pub state: Option<JobState>,
     /// The id of an earlier operator action in the audit log, whose time serves as a cut-off. Dead jobs that died after it do not
     /// match, and neither do unfinished jobs that were enqueued after it.
@@ -59,7 +59,7 @@ impl Filter {
     /// Returns the ids of the matching DEAD jobs that still need an operator, longest dead first. That leaves out jobs that an
     /// operator has dismissed, and STALE jobs, whose input has been replaced.
     ///
-    /// Parts that can no longer be redriven come last, so that they do not use up the limit of one action after another.
+    /// Jobs that can no longer be redriven come last, so that they do not use up the limit of one action after another.
     ///
     /// If `among` is given, only jobs with these ids are considered. Jobs whose id is in `except` are left out.
     pub(super) async fn dead_jobs(
@@ -87,7 +87,7 @@ impl Filter {
                and ($10::text[] is null or job_id = any($10))
                and job_id not in (select unnest($11::text[]))
                and ($12::text is null or parent_id in (select unnest(tailcar_outbox.tailcar_family($12))))
-             order by parent_id is not null and not exists (select from tailcar_outbox.job_waiting where job_id = job_death.parent_id),
+             order by is_undone or parent_id is not null and not exists (select from tailcar_outbox.job_waiting where job_id = job_death.parent_id),
                       finished_at, job_id
              limit $7
             "#,
@@ -121,16 +121,13 @@ impl Filter {
         only_delayed: bool,
         limit: i64,
     ) -> Result<Vec<String>, Error> {
-        if self.state == Some(JobState::Waiting) {
-            return Ok(Vec::new());
-        }
         let found = sqlx::query_scalar!(
             r#"
             -- filter::unfinished_jobs
             select job_id
               from tailcar_outbox.outbox
-             where enqueued_at > case when $1 = 'scheduled' then now() else '-infinity' end
-               and enqueued_at <= case when $1 = 'scheduled' or $8::text is not null and not $4 then 'infinity' else now() end
+             where enqueued_at > case when $1 in ('scheduled', 'waiting') then now() else '-infinity' end
+               and enqueued_at <= case when $1 in ('scheduled', 'waiting') or $8::text is not null and not $4 then 'infinity' else now() end
                and ($8 is null or parent_id in (select unnest(tailcar_outbox.tailcar_family($8))))
                and ($1::text is null or tailcar_outbox.tailcar_state(status, enqueued_at, null, null) = $1)
                and ($2::text is null or job_type = $2)

@@ -1,5 +1,5 @@
 //! The actions of an operator, the person who looks after the jobs. They can inspect jobs, redrive dead jobs (run them again) or
-//! dismiss them (accept them as dead), cancel, hasten, move, delete or copy jobs, and pause or resume a destination.
+//! dismiss them (accept them as dead), cancel, hasten, move, signal, delete or copy jobs, and pause or resume a destination.
 //!
 //! The module takes one JSON request and returns one JSON response. An invalid request changes nothing, and its error says why.
 //! Each change commits in one transaction with its row in the audit log, which says who made the change and why.
@@ -17,6 +17,7 @@ mod hazards;
 pub mod inspect;
 mod key_order;
 pub mod lane;
+mod long_work;
 pub mod move_jobs;
 pub mod order;
 mod parents;
@@ -26,6 +27,7 @@ pub(crate) mod released;
 mod request;
 pub mod run_now;
 mod select;
+pub mod signal;
 mod smoke;
 pub mod turn;
 mod unrepeatable;
@@ -108,6 +110,12 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: Request) -
         OperatorRequest::Cancel { order } => cancel::cancel(db, order).await?.of(action),
         OperatorRequest::RunNow { order } => run_now::run_now(db, order).await?.of(action),
         OperatorRequest::Move { order } => move_jobs::move_jobs(db, order).await?.of(action),
+        OperatorRequest::Signal { order, name, value } => {
+            match signal::signal(db, order, name, value).await {
+                Err(crate::Error::Database(error)) => return Err(refusal(error)),
+                sent => sent?.of(action),
+            }
+        }
         OperatorRequest::Delete { order } => delete_and_copy::delete(db, order).await?,
         OperatorRequest::Copy { order, payload } => {
             delete_and_copy::copy(db, order, payload.as_deref()).await?
@@ -133,7 +141,10 @@ pub(crate) async fn act(db: &PgPool, permission: Permission, request: Request) -
     // If the notes cannot be read, a dry run fails, since it must not lack its warnings. A real action succeeds without them: its
     // jobs have been changed, and an error would suggest that they have not.
     let mut notes = if report.dry_run { notes? } else { notes.unwrap_or_default() };
-    notes.extend(parents::advice(&report));
+    if report.dry_run && matches!(action, Action::Redrive | Action::Cancel | Action::RunNow) {
+        notes.extend(long_work::notes(db, &report).await?);
+    }
+    notes.extend(parents::advice(&report).chain(long_work::advice(&report)));
     notes.extend(move_jobs::advice(&report));
     if !notes.is_empty() {
         report.notes.get_or_insert_default().extend(notes);
@@ -174,6 +185,7 @@ async fn refuse_unknown_preview(db: &PgPool, request: &OperatorRequest) -> Resul
         OperatorRequest::Cancel { order } => (Action::Cancel, order),
         OperatorRequest::RunNow { order } => (Action::RunNow, order),
         OperatorRequest::Move { order } => (Action::Move, order),
+        OperatorRequest::Signal { order, .. } => (Action::Signal, order),
         // The SQL functions that delete and copy check their previews themselves, and the other actions have none.
         _ => return Ok(()),
     };
@@ -203,4 +215,19 @@ async fn inspect_jobs(db: &PgPool, job_ids: &[crate::job::JobId]) -> Result<Valu
         }
     }
     Ok(json!({ "action": "inspect", "jobs": jobs, "missing": missing }))
+}
+
+/// Turns a database error that the request itself has caused into a `BadRequest`, since repeating such a request cannot help.
+///
+/// SQLSTATE class 22 means invalid data, and 54001 means JSON that is nested too deeply.
+fn refusal(error: sqlx::Error) -> Error {
+    let refused = error.as_database_error().and_then(|refused| Some((refused.code()?, refused.message())));
+    match refused {
+        // Tailcar's SQL functions raise this code, with a message that is written for a person.
+        Some((code, message)) if code == "22023" => BadRequest(message.to_owned()).into(),
+        Some((code, message)) if code.starts_with("22") || code == "54001" => {
+            BadRequest(format!("PostgreSQL cannot store the payload: {message}")).into()
+        }
+        _ => Error::Database(error.into()),
+    }
 }

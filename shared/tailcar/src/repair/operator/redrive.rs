@@ -3,7 +3,8 @@
 //! A redrive raises the job's counter `redrive_generation`. Each message carries that counter, so the job's older messages are
 //! ignored wherever they still are. The new message is built from the job's row, never from an old message. The
 //! jobs and the row in the audit log commit in one transaction. A *stale* job, whose input has been replaced since
-//! it was enqueued, is refused, because it could only die as STALE again. So is a part whose parent no longer waits.
+//! it was enqueued, is refused, because it could only die as STALE again. So is a job that was undone, and a part whose parent
+//! no longer waits.
 
 use sqlx::{PgConnection, PgPool};
 
@@ -29,6 +30,8 @@ pub enum Redriven {
     ParentReleased,
     /// The job was refused, because it is a part whose parent is cancelled.
     ParentCancelled,
+    /// The job was refused, because its undo job has started.
+    Undone,
     /// No job has this id.
     Missing,
 }
@@ -49,6 +52,7 @@ impl JobOutcome for Redriven {
             }
             Self::ParentReleased => (Outcome::ParentReleased, Entry::Name(job_id)),
             Self::ParentCancelled => (Outcome::ParentCancelled, Entry::Name(job_id)),
+            Self::Undone => (Outcome::Undone, Entry::Name(job_id)),
             Self::Missing => (Outcome::Missing, Entry::Name(job_id)),
         }
     }
@@ -88,6 +92,7 @@ async fn move_jobs(
                 (Some(event_id), ..) => Redriven::Pending { event_id },
                 (_, None, _) => Redriven::Missing,
                 (_, Some(Some(status)), _) if status != JobStatus::Dead => Redriven::NotDead(status),
+                _ if row.is_undone => Redriven::Undone,
                 (.., Some("cancelled")) => Redriven::ParentCancelled,
                 (.., Some(_)) => Redriven::ParentReleased,
                 (.., None) => Redriven::Stale,

@@ -7,6 +7,7 @@ with picked as materialized (
               from tailcar_outbox.job_parent
              where job_id = job.parent_id
                and not exists (select from tailcar_outbox.job_waiting where job_id = job.parent_id)) as parent_is,
+           (select is_undone from tailcar_outbox.job_death where job_id = job.job_id) is true as is_undone,
            (select sequence from tailcar_outbox.integration_event where event_id = job.job_id and job.destination like '%.fifo') as sequence
       from (select distinct unnest($1::text[])) as asked (id)
      cross join lateral (select job_id, job_type, destination, dataset, status, dead_reason, finished_at, redrive_generation, parent_id,
@@ -37,7 +38,7 @@ with picked as materialized (
                                        * (row_number() over (order by sequence, finished_at, job_id) - 1)) as send_at
       from picked
       left join queued using (destination)
-     where status = 'DEAD' and stale is not true and parent_is is null
+     where status = 'DEAD' and stale is not true and parent_is is null and not is_undone
 ), redriven as materialized (
     select job_id, event_id,
            case when not $2 then tailcar_outbox.tailcar_revive(job_id, greatest(now(), run_at), greatest(send_at, run_at))::text end
@@ -47,7 +48,8 @@ with picked as materialized (
        set dead_reason = 'STALE'
      where job_id = any(array(select job_id from picked where stale and dead_reason <> 'STALE' and parent_is is null and not $2))
 )
-select asked.job_id as "job_id!", picked.status as "status?", redriven.event_id as "event_id?", picked.parent_is as "parent_is?"
+select asked.job_id as "job_id!", picked.status as "status?", redriven.event_id as "event_id?", picked.parent_is as "parent_is?",
+       picked.is_undone is true as "is_undone!"
   from unnest($1) as asked (job_id)
   left join picked using (job_id)
   left join redriven using (job_id)

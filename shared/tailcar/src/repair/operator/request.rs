@@ -38,6 +38,8 @@ pub enum OperatorRequest {
     RunNow { order: Order },
     /// Give unfinished jobs their type's destination.
     Move { order: Order },
+    /// Send a job the signal `name`, whose `value` is JSON text.
+    Signal { order: Order, name: String, value: String },
     /// Remove finished jobs with their data.
     Delete { order: Order },
     /// Enqueue a job's work again, with `payload` or else with its own.
@@ -99,6 +101,11 @@ impl OperatorRequest {
             Action::Cancel => Self::Cancel { order },
             Action::RunNow => Self::RunNow { order },
             Action::Move => Self::Move { order },
+            Action::Signal => Self::Signal {
+                order,
+                name: request.signal.unwrap_or_default(),
+                value: request.payload.unwrap_or_default(),
+            },
             Action::Delete => Self::Delete { order },
             Action::Copy => Self::Copy { order, payload: request.payload },
             Action::Pause => Self::Pause { order: lane, duration: request.seconds.map(Duration::from_secs) },
@@ -180,9 +187,18 @@ fn rules_for_delete_and_copy(request: &Request) -> [Rule; 5] {
 }
 
 fn check_payload(request: &Request) -> Result<(), BadRequest> {
+    let is_signal = request.action == Action::Signal;
+    require([
+        (
+            request.signal.is_some() == is_signal,
+            "signal is required for a signal, and applies to nothing else",
+        ),
+        (!is_signal || request.payload.is_some(), "a signal requires its value as payload"),
+        (!is_signal || request.filter.is_none(), "a signal takes job_ids or preview, and no filter"),
+    ])?;
     let Some(text) = &request.payload else { return Ok(()) };
     require([
-        (request.action == Action::Copy, "payload applies only to copy"),
+        (request.action == Action::Copy || is_signal, "payload applies only to copy and signal"),
         (
             text.len() <= PAYLOAD_TEXT_BYTES_MAX,
             "payload exceeds 1 MiB; store the data elsewhere and pass a reference",

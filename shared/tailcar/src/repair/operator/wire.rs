@@ -24,6 +24,8 @@ pub enum Action {
     RunNow,
     /// Gives unfinished jobs the destination that their type has now.
     Move,
+    /// Sends a job a signal.
+    Signal,
     /// Removes finished jobs with their data. It has to be enabled.
     Delete,
     /// Enqueues a job's work again under a new key. It has to be enabled.
@@ -43,6 +45,7 @@ impl Action {
             Self::Cancel => "cancel",
             Self::RunNow => "run_now",
             Self::Move => "move",
+            Self::Signal => "signal",
             Self::Delete => "delete",
             Self::Copy => "copy",
             Self::Pause => "pause",
@@ -59,6 +62,7 @@ impl Action {
             Self::Cancel => Outcome::Cancelled,
             Self::RunNow => Outcome::Woken,
             Self::Move => Outcome::Moved,
+            Self::Signal => Outcome::Signalled,
             Self::Delete => Outcome::Deleted,
             Self::Copy => Outcome::Copied,
             Self::Pause => Outcome::Paused,
@@ -102,10 +106,13 @@ pub struct Request {
     /// Only for a redrive: how many of the jobs are sent to their queue per second. By default all are sent at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate_per_second: Option<f64>,
-    /// Only for a copy: its new payload, as JSON text so that no number is rounded. Both the preview and its confirmation have to
-    /// give it, since the audit log keeps only its hash.
+    /// A copy's new payload or a signal's value, as JSON text so that no number is rounded. Both the preview and its confirmation
+    /// have to give it, since the audit log does not keep it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub payload: Option<String>,
+    /// Only for a signal: its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signal: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// The length of a pause, at most 7 days. A pause needs either this or `until_resumed`.
@@ -142,6 +149,7 @@ impl Request {
             preview: None,
             rate_per_second: None,
             payload: None,
+            signal: None,
             destination: None,
             seconds: None,
             until_resumed: None,
@@ -234,6 +242,7 @@ pub enum Outcome {
     Cancelled,
     Woken,
     Moved,
+    Signalled,
     Deleted,
     Copied,
     /// The job is the copy that the action has made.
@@ -246,6 +255,12 @@ pub enum Outcome {
     NotDead,
     NotWaiting,
     NotPaused,
+    /// The signal was sent before, with the same value.
+    AlreadySignalled,
+    /// The signal has timed out, it was sent with another value, or the job has ended for good.
+    TooLate,
+    /// The job is not redriven, because its undo job has started.
+    Undone,
     /// The job is in its type's destination already.
     InPlace,
     /// The job cannot be moved, because no pipeline has declared its type.
@@ -297,6 +312,10 @@ pub enum Entry {
         job_id: String,
         destination: String,
     },
+    Signal {
+        job_id: String,
+        signal: String,
+    },
     Pause {
         destination: String,
         until: String,
@@ -313,6 +332,7 @@ impl Entry {
             Self::Name(name) | Self::Pause { destination: name, .. } => name,
             Self::Redriven { job_id, .. }
             | Self::Moved { job_id, .. }
+            | Self::Signal { job_id, .. }
             | Self::InStatus { job_id, .. }
             | Self::InState { job_id, .. } => job_id,
         }

@@ -68,7 +68,7 @@ async fn every_write_that_may_share_a_transaction_passes_the_fence(db: PgPool) {
 }
 
 #[testkit::test(Empty)]
-async fn steps_results_and_every_change_of_a_parent_pass_the_fence(db: PgPool) {
+async fn steps_signals_results_and_every_change_of_a_parent_pass_the_fence(db: PgPool) {
     execute(&db, CATALOGS).await;
     migrate(&db).await.unwrap();
     let count_passages = "
@@ -88,6 +88,8 @@ async fn steps_results_and_every_change_of_a_parent_pass_the_fence(db: PgPool) {
         "tailcar_enqueue_parent('ping', key => 'a')",
         r#"tailcar_add_parts(tailcar_id_of_key('ping', 'a'), '[{"job_type": "ping", "key": "b"}, {"job_type": "ping"}]')"#,
         &run(r#"{"checkpoint": 1}"#),
+        &run(r#"{"checkpoint": 2, "wait_for": "go", "timeout": 0}"#),
+        "tailcar_signal('ping', 'b', 'other', 'true')",
         &run(r#"{"result": 1}"#),
         "tailcar_reschedule_job('ping', 'a', now())",
         "tailcar_cancel_parts('ping', 'a')",

@@ -75,4 +75,19 @@ select 'a failure job and its effect differ', job_id
   from every_job
  where death is not null and (status = 'SUCCEEDED')::integer <> (select count(*) from reported where failure_job_id = every_job.job_id);
 
+select 'a job and its sender disagree about a signal', job_id
+  from woken
+ where has_signal <> ((job_id, step) in (table signalled));
+
+select 'a job has run after its undo job', job_id
+  from reported
+  join every_job on job_id = undone_id
+ where job_key is null and (status <> 'DEAD' or exists (select from effect where job_id = undone_id and ended > reported.began));
+
+select 'a job that has started and ended has no undo job', job_id
+  from every_job as dead
+ where status = 'DEAD' and job_type = 'pairs' and job_key is null and job_id in (select job_id from effect)
+   and not exists (select from every_job
+                    where death @> jsonb_build_object('job_id', dead.job_id, 'redrive_generation', dead.redrive_generation));
+
 select 'a job was removed too early', job_id from removed where finished_at is null or was_needed;

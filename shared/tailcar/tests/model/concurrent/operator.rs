@@ -16,7 +16,7 @@ use super::{is_conflict, pick};
 use crate::groups::outbox::order;
 
 const DEAD: &[&str] = &["REFUSED", "REFUSED", "CANCELLED", "ATTEMPTS_EXHAUSTED"];
-const ANY: &[&str] = &["WAITING", "PENDING", "CLAIMED", "SUCCEEDED", "REFUSED", "CANCELLED"];
+const ANY: &[&str] = &["WAITING", "PENDING", "CLAIMED", "SLEEPING", "SUCCEEDED", "REFUSED", "CANCELLED"];
 
 pub async fn act(db: &PgPool, random: &mut Rng) {
     expect_only_conflicts(Box::pin(try_to_act(db, random)).await);

@@ -7,12 +7,15 @@ use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 use sqlx::PgConnection;
 use tailcar::{
-    Backoff, Failure, Job, JobRequest, JobType, Limit, PartCounts, Payload, Pipeline, Returns, Step, Steps,
+    Backoff, Failure, Job, JobRequest, JobType, Limit, PartCounts, Payload, Pipeline, Returns, Signal, Step,
+    Steps, Undo, Undoable,
 };
 
 pub const RATE: u32 = 12;
 pub const PERIOD: Duration = Duration::from_hours(1);
 const SOON: Duration = Duration::from_millis(20);
+
+pub const GO: Signal<()> = Signal::new("go");
 
 const DESTINATIONS: [&str; 5] = ["free", "pairs", "ordered", "latest", "rated"];
 /// No worker runs this destination.
@@ -28,6 +31,8 @@ pub struct Plan {
     pub place: i32,
     /// How many checkpoints it commits before its result.
     pub steps: i32,
+    /// Whether each of those waits for a signal, which is named after the next step.
+    pub waits: bool,
     /// Whether its attempts often fail.
     pub is_frail: bool,
     /// Whether it adds a part to its parent.
@@ -40,6 +45,7 @@ impl Plan {
     pub fn draw(random: &mut Rng) -> Self {
         Self {
             steps: random.choice([0, 0, 1, 2]).unwrap(),
+            waits: random.bool(),
             is_frail: random.u8(..4) == 0,
             adds_part: random.u8(..4) == 0,
             visits_account: random.u8(..6) == 0,
@@ -82,6 +88,10 @@ impl<const DESTINATION: usize> Returns for Work<DESTINATION> {
     type Output = i32;
 }
 
+impl Undoable for Work<1> {
+    const UNDO: JobType = job_type("undo").destination(DESTINATIONS[ORDERED]);
+}
+
 /// It shares the destination of the ordered jobs, where it must not wait behind the dead job that it reports.
 #[derive(Serialize, Deserialize)]
 struct ReportDeath {}
@@ -98,11 +108,13 @@ pub fn pipeline() -> Pipeline {
         .transaction(work::<3>)
         .transaction(work::<4>)
         .transaction(report_death)
+        .transaction(undo)
         .limit("pairs", Limit::concurrency(2))
         .limit("ordered", Limit::in_order())
         .limit("latest", Limit::latest(SOON, 10 * SOON))
         .limit("rated", Limit::destination_rate(RATE, PERIOD));
-    DESTINATIONS.iter().fold(pipeline, |pipeline, name| pipeline.on_failure(name, ReportDeath::TYPE.name))
+    let others = DESTINATIONS.iter().filter(|name| **name != Work::<1>::TYPE.name);
+    others.fold(pipeline, |pipeline, name| pipeline.on_failure(name, ReportDeath::TYPE.name))
 }
 
 async fn work<const DESTINATION: usize>(
@@ -113,6 +125,10 @@ async fn work<const DESTINATION: usize>(
     let began: DateTime<Utc> = sqlx::query_scalar("select clock_timestamp()").fetch_one(&mut *tx).await?;
     if let Some(parent) = job.parent_id().filter(|_| plan.adds_part && step == 0) {
         tailcar::add_parts(tx, parent, [Plan::default().job(1)]).await?;
+    }
+    if plan.waits && step > 0 {
+        let woken = sqlx::query("insert into public.woken values ($1, $2, $3)").bind(job.id()).bind(step);
+        woken.bind(job.signal(GO.with(step))?.is_some()).execute(&mut *tx).await?;
     }
     if plan.visits_account {
         let visit = sqlx::query("update public.account set visits = visits + 1 where name = $1");
@@ -141,6 +157,7 @@ async fn work<const DESTINATION: usize>(
         2 if plan.is_frail => Err(Failure::later(Some(SOON), "on purpose")),
         3 | 4 if plan.is_frail => Err(Failure::permanent("REFUSED", "on purpose")),
         _ if step == plan.steps => Ok(Step::Done(step)),
+        _ if plan.waits => Ok(Step::wait(step + 1, GO.with(step + 1), 10 * SOON)),
         _ => Ok(Step::Continue(step + 1)),
     }
 }
@@ -148,4 +165,9 @@ async fn work<const DESTINATION: usize>(
 async fn report_death(tx: &mut PgConnection, job: Job<ReportDeath>) -> sqlx::Result<()> {
     let report = sqlx::query("insert into public.reported values ($1)");
     report.bind(job.id().as_str()).execute(tx).await.map(drop)
+}
+
+async fn undo(tx: &mut PgConnection, job: Job<Undo<Work<1>>>) -> sqlx::Result<()> {
+    let report = sqlx::query("insert into public.reported values ($1, $2, now())");
+    report.bind(job.id()).bind(&job.death().unwrap().job_id).execute(tx).await.map(drop)
 }

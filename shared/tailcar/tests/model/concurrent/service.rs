@@ -8,9 +8,9 @@ use chrono::Utc;
 use fastrand::Rng;
 use serde_json::json;
 use sqlx::{PgConnection, PgPool};
-use tailcar::{Cancellation, JobId, JobRequest, Payload};
+use tailcar::{Cancellation, JobId, JobRequest, Payload, Signalled};
 
-use super::pipeline::{MISNAMED, ORDERED, Plan, Work, any_destination};
+use super::pipeline::{GO, MISNAMED, ORDERED, Plan, Work, any_destination};
 use super::{is_conflict, pick};
 
 const GROUPS: [&str; 3] = ["a", "b", "c"];
@@ -49,13 +49,14 @@ async fn transact(db: &PgPool, mut random: Rng) -> Result<()> {
         .execute(&mut *tx)
         .await?;
     for _ in 0..random.u8(2..5) {
-        match random.u8(..13) {
+        match random.u8(..16) {
             0..2 => enqueue_in_order(&mut tx, &mut random, group).await?,
             2..7 => enqueue(&mut tx, draw_job(&mut random, 0)).await?,
             7 => enqueue_with_key(&mut tx, &mut random).await?,
             8 | 9 => cancel(&mut tx, &mut random).await?,
             10 => change_parts(&mut tx, &mut random).await?,
             11 => enqueue_misplaced(&mut tx).await?,
+            12..15 => signal(&mut tx, &mut random).await?,
             _ => reschedule(&mut tx, &mut random).await?,
         }
         // The snapshot grows old, and the locks are held for a while.
@@ -108,12 +109,24 @@ async fn enqueue_with_key(tx: &mut PgConnection, random: &mut Rng) -> Result<()>
 }
 
 async fn cancel(tx: &mut PgConnection, random: &mut Rng) -> Result<()> {
-    let Some(id) = pick(&mut *tx, random, &["WAITING", "CLAIMED", "PENDING", "REFUSED"]).await? else {
+    let Some(id) = pick(&mut *tx, random, &["WAITING", "CLAIMED", "PENDING", "SLEEPING", "REFUSED"]).await?
+    else {
         return Ok(());
     };
     if let Cancellation::Cancelled { .. } = tailcar::cancel(tx, &id).await? {
         let keep = "insert into cancelled select job_id, redrive_generation from tailcar_job_detail where job_id = $1";
         record(tx, keep, &id).await?;
+    }
+    Ok(())
+}
+
+async fn signal(tx: &mut PgConnection, random: &mut Rng) -> Result<()> {
+    let Some(id) = pick(&mut *tx, random, &["SLEEPING", "SLEEPING", "CLAIMED", "PENDING"]).await? else {
+        return Ok(());
+    };
+    let step = random.i32(1..3);
+    if tailcar::signal(tx, &id, GO.with(step), &()).await? == Signalled::Sent {
+        sqlx::query("insert into signalled values ($1, $2)").bind(id).bind(step).execute(tx).await?;
     }
     Ok(())
 }
@@ -129,7 +142,8 @@ async fn change_parts(tx: &mut PgConnection, random: &mut Rng) -> Result<()> {
 }
 
 async fn reschedule(tx: &mut PgConnection, random: &mut Rng) -> Result<()> {
-    let Some(id) = pick(&mut *tx, random, &["CANCELLED", "PENDING", "RETRY", "WAITING"]).await? else {
+    let Some(id) = pick(&mut *tx, random, &["CANCELLED", "PENDING", "RETRY", "SLEEPING", "WAITING"]).await?
+    else {
         return Ok(());
     };
     tailcar::reschedule(tx, &id, Utc::now() + Duration::from_millis(random.u64(..100))).await?;

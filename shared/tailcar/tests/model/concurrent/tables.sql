@@ -1,5 +1,5 @@
 -- Empties the outbox, and creates the tables of the service and its handlers. No table of effects has a key, so that a repeat shows.
-drop table if exists account, asked, cancelled, rescheduled, effect, reported, removed cascade;
+drop table if exists account, asked, cancelled, rescheduled, signalled, effect, woken, reported, removed cascade;
 drop trigger if exists keep_removed on job;
 delete from job;
 delete from tailcar_admission;
@@ -15,13 +15,15 @@ insert into account (name) values ('a'), ('b'), ('c');
 create table asked (job_id text collate "C");
 create table cancelled (job_id text collate "C", generation integer);
 create table rescheduled (job_id text collate "C");
+create table signalled (job_id text collate "C", step integer);
 
 -- Each step of a handler writes one of these.
 create table effect (
     job_id text collate "C", destination text, group_name text, place integer, step integer, is_last boolean,
     began timestamptz, ended timestamptz, counted_parts bigint[], open_parts bigint
 );
-create table reported (failure_job_id text collate "C");
+create table woken (job_id text collate "C", step integer, has_signal boolean);
+create table reported (failure_job_id text collate "C", undone_id text collate "C", began timestamptz);
 
 -- This keeps each job that the janitor or an operator has removed, as it was then.
 create table removed as select *, false as was_needed from tailcar_job_detail limit 0;

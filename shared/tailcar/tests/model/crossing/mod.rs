@@ -33,11 +33,13 @@ pub const COMMON_SITUATIONS: &[&str] = &[
     "old job is removed",
     "parent is released under a limit",
     "takeover",
+    "wait times out",
 ];
 
 /// The long form reaches each of these about ten times or more. Rarer ones are only printed, since a change could miss them by chance.
 pub const RARE_SITUATIONS: &[&str] = &[
     "admission is given back",
+    "cancelled job gets an undo job",
     "copy replaces a part",
     "dead part holds its parent",
     "group is full",
@@ -54,9 +56,11 @@ pub const RARE_SITUATIONS: &[&str] = &[
     "part resumes",
     "part takes its parent's group",
     "rate is used up",
+    "signal wakes a job under a limit",
     "silent job gets another message",
     "step is admitted under a rate",
     "step is tried again",
+    "undone job is not redriven",
     "writer commits late",
 ];
 

@@ -23,7 +23,7 @@ pub const PERIOD_HOURS: u32 = 3;
 pub const PLAIN: JobType = job_type(SYNC).max_attempts(3);
 pub const PERISHABLE: JobType = job_type("perishable").max_attempts(2).max_age(Duration::from_mins(150));
 pub const SINGLE_ATTEMPT: JobType = job_type("single-attempt").max_attempts(1);
-/// The failure job of the three other types.
+/// The failure job or the undo job of the three other types.
 pub const FAILURE: JobType = job_type("failure").max_attempts(2);
 
 const fn job_type(name: &'static str) -> JobType {
@@ -43,6 +43,8 @@ pub struct Rules {
     pub turns: Turns,
     pub group_rate: Option<u32>,
     pub destination_rate: Option<u32>,
+    /// It stays the same throughout a case.
+    pub has_undo_jobs: bool,
 }
 
 impl Rules {
@@ -54,8 +56,9 @@ impl Rules {
             2 => Turns::Concurrency(2),
             _ => Turns::Free,
         };
+        let has_undo_jobs = kind.is_multiple_of(3);
         let mut rate = |jobs| (random.u8(..3) == 0).then_some(jobs);
-        Self { turns, group_rate: rate(3), destination_rate: rate(5) }
+        Self { turns, group_rate: rate(3), destination_rate: rate(5), has_undo_jobs }
     }
 
     pub async fn declare(self, db: &PgPool) {
@@ -70,7 +73,8 @@ impl Rules {
         let limits: Vec<_> = [turns, of_group, of_destination].into_iter().flatten().collect();
         let job_types = [PLAIN, PERISHABLE, SINGLE_ATTEMPT, FAILURE].map(|each| {
             let failure_type = (each.name != FAILURE.name).then(|| FAILURE.name.to_owned());
-            job_types::Declaration::new(&each, Vec::new()).on_failure(failure_type)
+            let is_undoable = self.has_undo_jobs && failure_type.is_some();
+            job_types::Declaration::new(&each, Vec::new()).on_failure(failure_type).undoing(is_undoable)
         });
         let declarations = Declarations { job_types: job_types.into(), limits: declared(&limits).into() };
         declarations.apply_once(db).await.unwrap();

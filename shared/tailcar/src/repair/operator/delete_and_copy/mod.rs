@@ -12,7 +12,7 @@ use sqlx::PgPool;
 pub(super) use self::notes::advice;
 use super::order::{Order, Selection, read_committed};
 use super::wire::{Action, Report};
-use super::{BadRequest, Error, copies};
+use super::{Error, copies, refusal};
 use crate::fault::FaultPoint;
 use crate::job::JobId;
 
@@ -87,19 +87,4 @@ pub(super) async fn copy(db: &PgPool, order: &Order, payload: Option<&str>) -> R
     let step = read_committed(db, async |tx| statement.fetch_one(tx).await);
     let recorded = step.fault_point("delete_and_copy::copy").await.map_err(refusal)?;
     recorded.report(Action::Copy, order.dry_run, payload.is_some())
-}
-
-/// Turns a database error that the request itself has caused into a `BadRequest`, since repeating such a request cannot help.
-///
-/// SQLSTATE class 22 means invalid data, and 54001 means JSON that is nested too deeply.
-fn refusal(error: sqlx::Error) -> Error {
-    let refused = error.as_database_error().and_then(|refused| Some((refused.code()?, refused.message())));
-    match refused {
-        // Tailcar's SQL functions raise this code, with a message that is written for a person.
-        Some((code, message)) if code == "22023" => BadRequest(message.to_owned()).into(),
-        Some((code, message)) if code.starts_with("22") || code == "54001" => {
-            BadRequest(format!("PostgreSQL cannot store the payload: {message}")).into()
-        }
-        _ => Error::Database(error.into()),
-    }
 }

@@ -20,7 +20,8 @@ const ADVICE: [(Outcome, &str); 6] = [
     ),
     (
         Outcome::NotCopyable,
-        "An integration event, a smoke test job, or a parent that has not been released cannot be copied.",
+        "An integration event, a smoke test job, a parent that has not been released, or a job whose undo job has not finished \
+         cannot be copied.",
     ),
     (Outcome::Stale, "The job's window has been corrected, so a copy would never run."),
 ];

@@ -3,7 +3,7 @@
 use super::{Change, Job};
 use crate::model::crossing::Reached;
 
-pub fn check(change: &Change<'_>, reached: &mut Reached) {
+pub fn check_deaths(change: &Change<'_>, reached: &mut Reached) {
     let has_failed = |(was, job): &(&Job, &Job)| {
         !was.is_finished()
             && job.status == "DEAD"
@@ -21,7 +21,10 @@ pub fn check(change: &Change<'_>, reached: &mut Reached) {
     let (deaths, mut reports): (Vec<_>, Vec<_>) = (deaths.collect(), reports.collect());
     reports.sort();
     assert_eq!(reports, deaths, "the new failure jobs do not match the deaths");
+}
 
+/// This holds for undo jobs too.
+pub fn check_starts(change: &Change<'_>, reached: &mut Reached) {
     for (was, job) in change.pairs().filter(|(_, job)| job.is_failure_job()) {
         let dead = was.reported_id.as_ref().and_then(|id| change.before.get(id));
         let is_redriven = dead.is_some_and(|dead| Some(dead.generation) > was.reported_generation);

@@ -48,6 +48,14 @@ pub struct Job {
     pub step: i32,
     /// The steps whose rows its handlers have committed.
     pub effects: Vec<i32>,
+    /// Whether its last step has asked for a wait that has not ended, for which signal, and whether that can time out.
+    pub is_sleeping: bool,
+    pub awaits: Option<String>,
+    pub times_out: bool,
+    /// The names of its decided signals.
+    pub sent: Vec<String>,
+    pub timed_out: Vec<String>,
+    pub is_undone: bool,
     pub parent_id: Option<String>,
     /// The parent under which a copy has replaced it.
     pub former_parent_id: Option<String>,
@@ -123,6 +131,8 @@ impl fmt::Display for Job {
         write!(out, ", generation {generation}, attempt {attempts}, step {step}")?;
         let details = [
             self.is_dismissed.then(|| "dismissed".to_owned()),
+            self.is_undone.then(|| "undone".to_owned()),
+            self.awaits.as_ref().map(|name| format!("awaits {name} and has {:?}", self.sent)),
             self.is_parked.then(|| "parked".to_owned()),
             self.group.as_ref().map(|group| format!("group {group}")),
             self.parent_id.as_ref().map(|parent| format!("part of {parent:.6}")),

@@ -12,6 +12,10 @@ select job.job_id as id, job.job_key as key, job.job_type, job.group_name as "gr
        job.turn_group is not null as has_turn, job.is_parked,
        coalesce(job_step.step, 0) as step,
        array(select step from effect where effect.job_id = job.job_id order by step) as effects,
+       sleeps_in is not null as is_sleeping, awaits, times_out is true as times_out,
+       array(select name from job_signal where job_id = job.job_id and value is not null) as sent,
+       array(select name from job_signal where job_id = job.job_id and value is null order by name) as timed_out,
+       (select is_undone from job_death where job_id = job.job_id) is true as is_undone,
        job.parent_id, request.former_parent_id, request.has_inherited_group is true as has_inherited_group,
        counts_dead is true as counts_dead, released_at is not null as is_released,
        case when job_parent.job_id is not null then

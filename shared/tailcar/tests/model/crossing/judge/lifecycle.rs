@@ -60,6 +60,6 @@ fn is_explained(change: &Change<'_>, was: &Job, job: &Job) -> bool {
 }
 
 /// Whether `job` is the job `id`, or a part of it at any depth.
-fn is_in_family(job: &Job, id: &str, jobs: &Jobs) -> bool {
+pub fn is_in_family(job: &Job, id: &str, jobs: &Jobs) -> bool {
     job.id == id || job.parent_id.as_ref().is_some_and(|parent| is_in_family(&jobs[parent], id, jobs))
 }

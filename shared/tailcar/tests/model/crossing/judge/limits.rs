@@ -174,7 +174,7 @@ impl Limits {
         assert!(may_be_replaced, "{stale} was replaced, with {:?}", self.rules);
         let stands_in = |job: &Job| {
             (&job.group, &job.job_type) == (&stale.group, &stale.job_type)
-                && matches!(job.state(), "PENDING" | "RETRY")
+                && matches!(job.state(), "PENDING" | "RETRY" | "SLEEPING")
                 && !self.is_before(job, stale)
         };
         assert!(jobs.values().any(stands_in), "nothing replaces {stale}");
@@ -201,7 +201,7 @@ impl Limits {
                     admitted > 0
                         || job.is_debounced() && group().any(is_not_quiet)
                         // A newer job waits for one that it cannot replace.
-                        || group().any(|other| other.status == "RETRY" && (other.step > 0 || other.has_inherited_group) && !other.is_due)
+                        || group().any(|other| matches!(&*other.status, "RETRY" | "SLEEPING") && (other.step > 0 || other.has_inherited_group) && !other.is_due)
                 }
             }
     }

@@ -8,7 +8,9 @@ mod limits;
 mod parts;
 mod rates;
 mod retention;
+mod signals;
 mod steps;
+mod undo_jobs;
 
 use sqlx::PgPool;
 
@@ -16,6 +18,7 @@ pub use self::job::{Job, Jobs};
 use self::limits::Limits;
 use self::parts::Parts;
 use self::rates::Rates;
+use self::undo_jobs::UndoJobs;
 use super::Reached;
 use super::rules::Rules;
 
@@ -95,6 +98,7 @@ pub struct Judge {
     limits: Limits,
     rates: Rates,
     parts: Parts,
+    undo_jobs: UndoJobs,
     /// The case so far, which is printed if it fails.
     history: Vec<String>,
 }
@@ -110,6 +114,7 @@ impl Judge {
             limits: Limits::new(rules),
             rates: Rates::new(rules, is_watched),
             parts: Parts::default(),
+            undo_jobs: UndoJobs::default(),
             history: vec![format!("MODEL_SEED={seed} MODEL_CASES=1 repeats this case, with {rules:?}")],
         }
     }
@@ -132,7 +137,13 @@ impl Judge {
         retention::check(&change, reached);
         steps::check(&change, reached);
         copies::check(&change, reached);
-        failure_jobs::check(&change, reached);
+        signals::check(&change, reached);
+        failure_jobs::check_starts(&change, reached);
+        if self.limits.rules.has_undo_jobs {
+            self.undo_jobs.check(&change, reached);
+        } else {
+            failure_jobs::check_deaths(&change, reached);
+        }
         self.parts.check(&change, reached);
         self.limits.check(&change, reached);
         self.rates.check(&change, reached);
@@ -140,6 +151,9 @@ impl Judge {
 
     /// Call it once an admission has come to rest. Unless the consumers have work, each parked job that is due waits for a limit.
     pub fn check_that_no_job_waits_in_vain(&mut self) {
+        for job in self.jobs.values().filter(|job| job.status == "SLEEPING" && !self.is_paused) {
+            assert!(job.is_due || !job.has_its_signal(), "{job} sleeps through its signal");
+        }
         if self.is_paused || rates::has_enough_unstarted(&self.jobs) {
             return;
         }
@@ -161,9 +175,9 @@ impl Judge {
         self.jobs.values().filter(is_ready).cloned().collect()
     }
 
-    /// A part can come back only while its parent waits.
+    /// A part can come back only while its parent waits, and a job that was undone never can.
     pub fn may_return(&self, job: &Job) -> bool {
-        job.parent_id.as_ref().is_none_or(|parent| self.jobs[parent].is_waiting_for_parts())
+        !job.is_undone && job.parent_id.as_ref().is_none_or(|parent| self.jobs[parent].is_waiting_for_parts())
     }
 
     pub fn rules(&self) -> Rules {

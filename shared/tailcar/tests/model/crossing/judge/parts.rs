@@ -100,10 +100,10 @@ impl Parts {
                 );
                 self.cancelled_with_parent.extend((!was.is_settled()).then(|| part.id.clone()));
             } else if parent_was.is_cancelled() && parent.is_waiting_for_parts() {
-                // A job with a single attempt must not start twice, nor may its parent run without it unnoticed.
+                // A job that was undone or has had its only attempt must not start again, nor may its parent run without it unnoticed.
                 let returns = self.cancelled_with_parent.remove(&part.id);
-                let expected =
-                    (returns && !was.has_used_only_attempt(), returns && was.has_used_only_attempt());
+                let is_spent = was.has_used_only_attempt() || was.is_undone;
+                let expected = (returns && !is_spent, returns && is_spent);
                 let is_dead_again = part.awaits_operator() && !was.awaits_operator();
                 assert_eq!(
                     (!part.is_finished(), is_dead_again),

@@ -118,7 +118,8 @@ impl World {
         let Some(message) = self.queue.any(&mut self.random) else { return };
         let body =
             tailcar::job::Message::new(SYNC, message.job.job_id.clone(), message.job.redrive_generation);
-        let claim = "select action, token, current_setting('tailcar.job')::jsonb from tailcar_claim($1, $2, $3, $4, $4)";
+        let claim = "select action, token, current_setting('tailcar.job')::jsonb
+                       from tailcar_claim($1, $2, $3, $4, $4, '{signals, undo}')";
         let (action, token, details): (String, Option<Uuid>, Value) = sqlx::query_as(claim)
             .bind(SYNC)
             .bind(body.to_body())

@@ -27,6 +27,13 @@ const FAILURES: [&str; 14] = [
     "not_started",
 ];
 
+const WAITS: [&str; 4] = [
+    "select tailcar_continue($1, $2, to_jsonb($3 + 1), sleep => '50 min')",
+    "select tailcar_continue($1, $2, to_jsonb($3 + 1), wait_for => 'x', sleep => '50 min')",
+    "select tailcar_continue($1, $2, to_jsonb($3 + 1), wait_for => 'x', timeout => '50 min')",
+    "select tailcar_continue($1, $2, to_jsonb($3 + 1), wait_for => 'y', timeout => '110 min')",
+];
+
 impl World {
     /// Returns the job if the attempt still holds it.
     fn held_job(&mut self, attempt: &Attempt) -> Option<Job> {
@@ -81,13 +88,21 @@ impl World {
     }
 
     pub async fn commit_step(&mut self) {
-        if let Some(job) = self.commit_with_effect("select tailcar_continue($1, $2, to_jsonb($3 + 1))").await
-        {
-            let now = self.now(&job);
-            assert_eq!((&*now.status, now.step, now.attempts), ("PENDING", job.step + 1, 0), "{job}");
-            assert!(!now.can_expire, "{now} can still expire after a step");
-            self.has_short_wait = true;
-        }
+        self.end_step("select tailcar_continue($1, $2, to_jsonb($3 + 1))", false).await;
+    }
+
+    pub async fn begin_wait(&mut self) {
+        let finish = self.random.choice(WAITS).unwrap();
+        self.end_step(finish, true).await;
+    }
+
+    async fn end_step(&mut self, finish: &'static str, waits: bool) {
+        let Some(job) = self.commit_with_effect(finish).await else { return };
+        let (now, status) = (self.now(&job), if waits { "SLEEPING" } else { "PENDING" });
+        assert_eq!((&*now.status, now.step, now.attempts), (status, job.step + 1, 0), "{job}");
+        assert_eq!(now.is_due, !waits, "{now}");
+        assert!(!now.can_expire, "{now} can still expire after a step");
+        self.has_short_wait = true;
     }
 
     /// Completes all attempts in one statement, as a batch does.

@@ -52,6 +52,7 @@ pub const ALL: &[Move] = moves! {
     cancel: 8, Everybody;
     cancel_parts: 1, Everybody;
     reschedule: 4, Everybody;
+    signal: 8, Relay;
 
     relay: 16, Nobody;
     begin_slow_admission: 5, Relay;
@@ -66,7 +67,8 @@ pub const ALL: &[Move] = moves! {
     fetch_as_worker: 12, Relay;
     renew_lease: 2, Relay;
     succeed: 18, Relay;
-    commit_step: 18, Relay;
+    commit_step: 12, Relay;
+    begin_wait: 10, Relay;
     fail: 24, Relay;
     crash: 1, Nobody;
 

@@ -26,11 +26,13 @@ impl World {
         let may_return = job.status == "DEAD" && !job.is_stale() && self.judge.may_return(&job);
         let outcome = redrive(&self.db, &order, None).await.unwrap().outcomes.remove(0).1;
         assert_eq!(matches!(outcome, Redriven::Pending { .. }), may_return, "{job}: {outcome:?}");
+        self.judge.reached.note_if(job.is_undone, "undone job is not redriven");
         if !may_return || order.dry_run {
             return self.observe(Cause::Nothing).await;
         }
         self.observe(Cause::Order(&job.id)).await;
-        let (now, status) = (self.now(&job), if job.is_unreleased_parent() { "WAITING" } else { "PENDING" });
+        let (now, status) =
+            (self.now(&job), if job.is_unreleased_parent() { "WAITING" } else { job.fresh_status() });
         assert_eq!((&*now.status, now.generation, now.attempts), (status, job.generation + 1, 0), "{job}");
         self.judge.reached.note_if(job.step > 0, "job with steps is redriven");
     }
@@ -53,7 +55,10 @@ impl World {
         let outcome = run_now(&self.db, &order_for(&job)).await.unwrap().outcomes.remove(0).1;
         self.observe(Cause::Nothing).await;
         let is_woken = outcome == Waking::Woken;
-        assert!(is_woken || job.is_due || !matches!(job.state(), "PENDING" | "RETRY"), "{job}: {outcome:?}");
+        assert!(
+            is_woken || job.is_due || !matches!(job.state(), "PENDING" | "RETRY" | "SLEEPING"),
+            "{job}: {outcome:?}"
+        );
         if is_woken && !job.is_waiting_for_parts() {
             assert!(self.now(&job).is_due, "{job} still waits");
             self.judge.note_run_now(&job);
@@ -83,7 +88,8 @@ impl World {
             return self.observe(Cause::Nothing).await;
         }
         self.observe(Cause::Order(&job.id)).await;
-        let (now, status) = (self.now(&job), if job.is_waiting_for_parts() { "WAITING" } else { "PENDING" });
+        let (now, status) =
+            (self.now(&job), if job.is_waiting_for_parts() { "WAITING" } else { job.fresh_status() });
         assert_eq!(
             (&*now.status, now.generation, now.attempts, now.step),
             (status, job.generation + 2, 0, job.step),
@@ -108,7 +114,16 @@ impl World {
         let (preview, _) = copy(Some(job.id.clone()), None).fetch_one(&self.db).await.unwrap();
         let (_, copy_id) = copy(None, Some(preview)).fetch_one(&self.db).await.unwrap();
         let (_, repeated) = copy(None, Some(preview)).fetch_one(&self.db).await.unwrap();
-        assert_eq!((copy_id.is_none(), &repeated), (job.is_unreleased_parent(), &copy_id), "{job}");
+        let undoes_it = |other: &Job| {
+            (other.reported_id.as_ref(), other.reported_generation) == (Some(&job.id), Some(job.generation))
+                && !other.is_settled()
+        };
+        let is_being_undone = self.judge.rules().has_undo_jobs && self.judge.jobs.values().any(undoes_it);
+        assert_eq!(
+            (copy_id.is_none(), &repeated),
+            (job.is_unreleased_parent() || is_being_undone, &copy_id),
+            "{job}"
+        );
         let cause = copy_id.as_deref().map_or(Cause::Nothing, |copy| Cause::Copy { original: &job.id, copy });
         self.observe(cause).await;
     }

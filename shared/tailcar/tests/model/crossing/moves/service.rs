@@ -1,4 +1,4 @@
-//! A service, which enqueues, cancels and reschedules jobs with the documented functions.
+//! A service, which enqueues, signals, cancels and reschedules jobs with the documented functions.
 
 use serde_json::{Value, json};
 use sqlx::{PgExecutor, Postgres, Transaction};
@@ -182,8 +182,10 @@ impl World {
     }
 
     pub async fn cancel(&mut self) {
-        let status =
-            self.random.choice(["WAITING", "WAITING", "CLAIMED", "PENDING", "RETRY", "DEAD"]).unwrap();
+        let status = self
+            .random
+            .choice(["WAITING", "WAITING", "CLAIMED", "PENDING", "RETRY", "SLEEPING", "DEAD"])
+            .unwrap();
         let Some(job) = self.pick_mostly(|job| job.status == status) else { return };
         let cancel = sqlx::query_scalar("select outcome from tailcar_cancel_job($1)").bind(&job.id);
         let outcome: String = cancel.fetch_one(&self.db).await.unwrap();
@@ -192,6 +194,28 @@ impl World {
         assert_eq!(outcome, if is_too_late { "FINISHED" } else { "CANCELLED" }, "{job}");
         assert!(is_too_late || self.now(&job).is_cancelled(), "{job} was not cancelled");
         self.judge.reached.note_if(job.status == "CLAIMED", "running job is cancelled");
+    }
+
+    pub async fn signal(&mut self) {
+        let status = self.random.choice(["SLEEPING", "SLEEPING", "SLEEPING", "CLAIMED"]).unwrap();
+        let Some(job) = self.pick_mostly(|job| job.status == status) else { return };
+        let name = job.awaits.clone().unwrap_or_else(|| self.random.choice(["x", "y"]).unwrap().to_owned());
+        let send = sqlx::query_scalar("select tailcar_signal($1, $2, 'true')").bind(&job.id).bind(&name);
+        let outcome: String = send.fetch_one(&self.db).await.unwrap();
+        self.observe(Cause::Nothing).await;
+        let is_too_late = job.is_settled() || job.is_undone || job.timed_out.contains(&name);
+        let expected = if job.sent.contains(&name) {
+            "KNOWN"
+        } else if is_too_late {
+            "TOO_LATE"
+        } else {
+            "SENT"
+        };
+        assert_eq!(
+            (&*outcome, self.now(&job).sent.contains(&name)),
+            (expected, expected != "TOO_LATE"),
+            "{job}"
+        );
     }
 
     pub async fn cancel_parts(&mut self) {
@@ -222,7 +246,11 @@ impl World {
         assert_eq!(outcome, if is_in_time { "RESCHEDULED" } else { "TOO_LATE" }, "{job}");
         let now = self.now(&job);
         if is_in_time && !now.is_waiting_for_parts() {
-            assert_eq!((&*now.status, now.attempts, now.is_due), ("PENDING", 0, !is_postponed), "{job}");
+            assert_eq!(
+                (&*now.status, now.attempts, now.is_due),
+                (job.fresh_status(), 0, !is_postponed),
+                "{job}"
+            );
         }
     }
 }

@@ -63,7 +63,8 @@ impl World {
     /// New limits hold from the next admission on.
     pub async fn change_rules(&mut self) {
         let kind = self.random.u64(..);
-        let rules = Rules::draw(&mut self.random, kind);
+        let rules =
+            Rules { has_undo_jobs: self.judge.rules().has_undo_jobs, ..Rules::draw(&mut self.random, kind) };
         rules.declare(&self.db).await;
         self.judge.note_rules(rules);
         self.admit().await;

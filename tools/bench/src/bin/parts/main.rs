@@ -1,0 +1,214 @@
+//! Compares parts and steps with ordinary jobs in one worker, and measures what has to stay flat as a parent or a backlog grows. The
+//! handlers do nothing, so the figures are Tailcar's own cost.
+
+mod families;
+mod signals;
+
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use sqlx::{PgConnection, PgPool};
+use tailcar::{Failed, Job, JobRequest, JobType, Payload, Pipeline, Signal, Step, Steps, Worker};
+use tokio::time::sleep;
+
+const ROUNDS: usize = 3;
+const JOBS: u32 = 100_000;
+/// Fewer jobs take as long if each has a transaction.
+const TRANSACTIONS: u32 = 10_000;
+const STEPS_OF_A_JOB: u32 = 200;
+
+macro_rules! job_types {
+    ($($payload:ident = $name:literal),*) => {$(
+        #[derive(Serialize, Deserialize)]
+        struct $payload {}
+
+        impl Payload for $payload {
+            const TYPE: JobType = JobType::new($name);
+        }
+    )*};
+}
+
+job_types!(
+    Call = "call",
+    Write = "write",
+    Summary = "summary",
+    Long = "long",
+    Crawl = "crawl",
+    Approval = "approval"
+);
+
+const GO: Signal<()> = Signal::new("go");
+
+impl Steps for Approval {
+    type Checkpoint = ();
+}
+
+impl Steps for Long {
+    type Checkpoint = u32;
+}
+
+fn pipeline() -> Pipeline {
+    Pipeline::new()
+        .external(async |_: Job<Call>| Ok::<_, Failed>(()))
+        .external(async |_: Job<Summary>| Ok::<_, Failed>(()))
+        .transaction(async |_: &mut PgConnection, _: Job<Write>| Ok::<_, Failed>(()))
+        .transaction(async |tx: &mut PgConnection, job: Job<Crawl>| {
+            tailcar::add_parts(tx, job.parent_id().unwrap(), many(2, || Crawl {})).await.map(drop)
+        })
+        .external(async |job: Job<Approval>| {
+            Ok::<_, Failed>(if job.step() == 0 {
+                Step::wait((), GO, Duration::from_hours(24))
+            } else {
+                Step::Done(())
+            })
+        })
+        .transaction(async |_: &mut PgConnection, job: Job<Long>| {
+            let next = job.checkpoint().unwrap_or(0) + 1;
+            Ok::<_, Failed>(if next < STEPS_OF_A_JOB { Step::Continue(next) } else { Step::Done(()) })
+        })
+}
+
+async fn whole(db: &PgPool, query: &'static str) -> i64 {
+    sqlx::query_scalar(query).fetch_one(db).await.unwrap()
+}
+
+fn many<P: Payload>(count: u32, payload: fn() -> P) -> Vec<JobRequest> {
+    (0..count).map(|_| payload().into()).collect()
+}
+
+fn parent(parts: Vec<JobRequest>) -> JobRequest {
+    JobRequest::from(Summary {}).parts(parts)
+}
+
+/// Enqueues `jobs` in an empty outbox, and returns how long that took.
+async fn enqueue(db: &PgPool, jobs: Vec<JobRequest>) -> Duration {
+    sqlx::raw_sql("truncate job").execute(db).await.unwrap();
+    let (began, mut tx) = (Instant::now(), db.begin().await.unwrap());
+    tailcar::enqueue_all(&mut tx, jobs).await.unwrap();
+    tx.commit().await.unwrap();
+    let time = began.elapsed();
+    sqlx::raw_sql("vacuum analyze").execute(db).await.unwrap();
+    time
+}
+
+async fn until(db: &PgPool, holds: &'static str) {
+    while sqlx::query_scalar(holds).fetch_one(db).await.unwrap() != Some(true) {
+        sleep(Duration::from_millis(250)).await;
+    }
+}
+
+/// Runs a worker until all jobs have succeeded.
+async fn drain(db: &PgPool) {
+    beside_worker(db, until(db, "select not exists (table outbox) and not exists (table job_waiting)")).await;
+}
+
+async fn beside_worker<T>(db: &PgPool, work: impl Future<Output = T>) -> T {
+    let pool = PgPoolOptions::new().max_connections(20).connect_lazy_with((*db.connect_options()).clone());
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let worker =
+        tokio::spawn(Worker::new(pool.clone(), pipeline).concurrency("call", 100).run_until(stopped));
+    let outcome = work.await;
+    drop(stop);
+    worker.await.unwrap().unwrap();
+    pool.close().await;
+    outcome
+}
+
+/// Returns how many jobs, parents and steps end each second.
+async fn rate(db: &PgPool, jobs: Vec<JobRequest>) -> i64 {
+    enqueue(db, jobs).await;
+    let began = whole(db, "select (extract(epoch from now()) * 1e6)::bigint").await;
+    drain(db).await;
+    let ended =
+        whole(db, "select (extract(epoch from max(finished_at)) * 1e6)::bigint from job_success").await;
+    let count =
+        whole(db, "select count(*) + (select coalesce(sum(step), 0) from job_step) from job_success").await;
+    count * 1_000_000 / (ended - began)
+}
+
+/// Runs the workloads in turn, and prints each median rate beside that of the first.
+async fn compare(db: &PgPool, workloads: [(&str, &dyn Fn() -> Vec<JobRequest>); 3]) {
+    let mut rates = [[0; ROUNDS]; 3];
+    for round in 0..ROUNDS {
+        for ((_, jobs), rates) in workloads.iter().zip(&mut rates) {
+            rates[round] = rate(db, jobs()).await;
+        }
+    }
+    let medians = rates.map(|mut rates| *rates.select_nth_unstable(ROUNDS / 2).1);
+    for ((name, _), median) in workloads.iter().zip(medians) {
+        println!("{name}: {median} a second, {}%", 100 * median / medians[0]);
+    }
+}
+
+/// Prints the most memory that this process has had once its worker has run a backlog.
+async fn memory_after(db: &PgPool, jobs: u32) {
+    let backlog = sqlx::query("select count(tailcar_enqueue_job('call')) from generate_series(1, $1)");
+    backlog.bind(i64::from(jobs)).execute(db).await.unwrap();
+    drain(db).await;
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    println!("a backlog of {jobs} jobs: at most {}", peak.trim());
+}
+
+/// Times a parent's status, and a part's claim and completion.
+async fn time_with(db: &PgPool, parts: u32) {
+    const CALLS: u32 = 1_000;
+    let enqueued_in = enqueue(db, vec![parent(many(parts, || Call {}))]).await;
+    let mut times = Vec::new();
+    for call in [
+        "select tailcar_job_status(job_id) from job_waiting",
+        "select tailcar_complete_or_fail(job_id, claimed_by, 0)
+           from tailcar_exchange('call', '{}', '{}', 1, '1 hour', '{}', null, 0)",
+    ] {
+        let (began, mut connection) = (Instant::now(), db.acquire().await.unwrap());
+        for _ in 0..CALLS {
+            sqlx::query(call).execute(&mut *connection).await.unwrap();
+        }
+        times.push(began.elapsed() / CALLS);
+    }
+    drain(db).await;
+    let delay = "select (extract(epoch from max(finished_at) - max(finished_at) filter (where parent_id is not null)) * 1000)::bigint
+                   from job_success";
+    let delay = whole(db, delay).await;
+    println!(
+        "{parts} parts: enqueued in {enqueued_in:.1?}, status {:.0?}, a part {:.0?}, the parent is done {delay} ms after the last",
+        times[0], times[1]
+    );
+}
+
+#[tokio::main]
+async fn main() {
+    let options: PgConnectOptions = std::env::var("DATABASE_URL").unwrap().parse().unwrap();
+    let db = PgPoolOptions::new().connect_lazy_with(options.options([("search_path", "tailcar_outbox")]));
+    tailcar::migrate(&db).await.unwrap();
+    // This comes first, since the other measurements build their jobs in memory.
+    for jobs in [JOBS / 10, JOBS] {
+        memory_after(&db, jobs).await;
+    }
+
+    let (calls, writes) = (|count| many(count, || Call {}), || many(TRANSACTIONS, || Write {}));
+    compare(
+        &db,
+        [
+            ("ordinary jobs", &|| calls(JOBS)),
+            ("parts of one parent", &|| vec![parent(calls(JOBS))]),
+            ("ten parts in each parent", &|| (0..JOBS / 10).map(|_| parent(calls(10))).collect()),
+        ],
+    )
+    .await;
+    compare(
+        &db,
+        [
+            ("jobs with a transaction", &writes),
+            ("parts with a transaction", &|| vec![parent(writes())]),
+            ("steps with a transaction", &|| many(TRANSACTIONS / STEPS_OF_A_JOB, || Long {})),
+        ],
+    )
+    .await;
+    for parts in [JOBS / 10, JOBS] {
+        time_with(&db, parts).await;
+    }
+    families::measure(&db).await;
+    signals::measure(&db).await;
+}

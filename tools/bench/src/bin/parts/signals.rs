@@ -1,0 +1,70 @@
+//! How soon a signal starts its job, and what waiting jobs cost an idle worker.
+
+use std::time::Duration;
+
+use sqlx::PgPool;
+use tailcar::Payload;
+use tokio::time::sleep;
+
+use super::{Approval, GO, beside_worker, enqueue, until, whole};
+
+const SIGNALS: u32 = 40;
+const IDLE_SECONDS: i64 = 20;
+
+/// Each signal finds the worker idle.
+async fn time_signals(db: &PgPool) {
+    enqueue(db, (0..SIGNALS).map(|number| Approval {}.key(number.to_string())).collect()).await;
+    beside_worker(db, async {
+        until(db, "select bool_and(status = 'SLEEPING') from outbox").await;
+        for number in 0..SIGNALS {
+            sleep(Duration::from_millis(700 + 13 * u64::from(number))).await;
+            let _ = Approval::signal(&mut db.acquire().await.unwrap(), number.to_string(), GO, &())
+                .await
+                .unwrap();
+        }
+        until(db, "select not exists (table outbox)").await;
+    })
+    .await;
+    let delays = "select percentile_disc(array[0.5, 1]) within group (order by (extract(epoch from finished_at - decided_at) * 1000)::bigint)
+                    from job_success join job_signal using (job_id)";
+    let [median, longest]: [i64; 2] = sqlx::query_scalar(delays).fetch_one(db).await.unwrap();
+    println!("a signalled job is done after {median} ms at the median, and {longest} ms at most");
+}
+
+async fn idle_beside(db: &PgPool, jobs: i64) {
+    enqueue(db, Vec::new()).await;
+    let begin_waits = r#"
+        with enqueued as materialized (select (tailcar_enqueue_job('approval')).job_id from generate_series(1, $1))
+        select count(tailcar_end_step(id, (tailcar_claim_job('approval', id, 0, '1 hour', true)).claimed_by, 'null', null, null, 'go',
+                                      timeout => 86400))
+          from enqueued as new (id)"#;
+    for batch in std::iter::repeat_n(jobs.min(1_000), usize::try_from((jobs + 999) / 1_000).unwrap()) {
+        sqlx::query(begin_waits).bind(batch).execute(db).await.unwrap();
+    }
+    beside_worker(db, until(db, "select not exists (table job_part_note)")).await;
+    sqlx::raw_sql("vacuum analyze").execute(db).await.unwrap();
+    assert_eq!(whole(db, "select count(*) from outbox where status = 'SLEEPING'").await, jobs);
+    let read = async || -> (i64, i64) {
+        let totals = "select xact_commit, blks_hit + blks_read from pg_stat_database where datname = current_database()";
+        sqlx::query_as(totals).fetch_one(db).await.unwrap()
+    };
+    let (before, after) = beside_worker(db, async {
+        // A session reports its counts up to ten seconds late.
+        sleep(Duration::from_secs(12)).await;
+        let before = read().await;
+        sleep(Duration::from_secs(IDLE_SECONDS.unsigned_abs())).await;
+        (before, read().await)
+    })
+    .await;
+    let (statements, buffers) = ((after.0 - before.0) / IDLE_SECONDS, (after.1 - before.1) / IDLE_SECONDS);
+    println!(
+        "beside {jobs} waiting jobs, an idle worker runs {statements} statements a second, which read {buffers} buffers"
+    );
+}
+
+pub async fn measure(db: &PgPool) {
+    time_signals(db).await;
+    for jobs in [10, 1_000_000] {
+        idle_beside(db, jobs).await;
+    }
+}
