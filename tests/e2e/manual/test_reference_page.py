@@ -92,7 +92,8 @@ class ReferencePage(unittest.TestCase):
         written |= strings(code(f"{BASE}/handler/failure.rs", f"{BASE}/attempt/output.rs"))
         written |= strings(code(f"{BASE}/job/state.rs").split("impl DeadReason")[1])
         written |= strings(code(f"{BASE}/relay/classify.rs", f"{BASE}/job/bad_write.rs"), after="&str =")
-        written |= set(re.findall(rf"(?:dead_reason = |coalesce\(cause\[1\], |tailcar_record_death\(\w+, )'({WORD})'", code(BASE, "schema")))
+        in_sql = r"dead_reason = |coalesce\(cause\[1\], |tailcar_record_death\(\w+, "
+        written |= set(re.findall(rf"(?:{in_sql})'({WORD})'", code(BASE, "schema")))
         written |= strings(code(f"{BASE}/attempt/report.rs"), after="&str =")
         python = code(*PROJECT.glob("python/src/tailcar/**/*.py"))
         written |= set(re.findall(f'(?:Permanent\\(|TASK_FAILED = .*)"({WORD})"', python))
