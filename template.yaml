@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: e49ee5ffd02aaf26
+      SchemaHash: cbae7463ed6f7047
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

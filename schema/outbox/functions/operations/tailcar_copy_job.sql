@@ -70,7 +70,10 @@ begin
                                         select destination from tailcar_limit where held_until > now());
     select * into rule from tailcar_limit where destination = coalesce(moved_to, original.destination) and original.death is null;
     is_debounced := (original.group_name is not null and original.job_type collate "C" = any(rule.replaces)) is true;
-    run_at := case when original.enqueued_at > clock_timestamp() then original.enqueued_at end;
+    -- A copy starts afresh, so the end of the original's sleep or wait means nothing to it.
+    run_at := case when original.enqueued_at > clock_timestamp()
+                        and (select sleeps_in from job_step where job_id = original.job_id) is null then original.enqueued_at
+              end;
     version := tailcar_job_version(original.created_at, original.redrive_generation);
     outcome := case
         when copy_id is not null then 'already_copied'

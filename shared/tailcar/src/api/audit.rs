@@ -50,7 +50,8 @@ pub async fn actions(db: impl PgExecutor<'_>, with_previews: bool) -> Result<Vec
           from (select * from tailcar_outbox.operator_action where $1 or not dry_run order by action_id desc limit 100) as newest,
                lateral (select array(select coalesce(job ->> 'job_id', job #>> '{}')
                                        from jsonb_path_query(coalesce(result -> 'redriven', result -> 'dismissed', result -> 'cancelled',
-                                                                      result -> 'woken', result -> 'deleted',
+                                                                      result -> 'woken', result -> 'moved', result -> 'signalled',
+                                                                      result -> 'deleted',
                                                                       (result -> 'copied') || coalesce(result -> 'created', '[]')),
                                                              '$[0 to 2]') as job)) as first (job_ids)
          order by action_id desc

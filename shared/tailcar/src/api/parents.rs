@@ -20,6 +20,7 @@ pub struct Parent {
     pub key: Option<String>,
     /// When the last part ended, or anything else changed, if no host has seen that yet.
     pub noted_at: Option<DateTime<Utc>>,
+    has_undone_part: bool,
     /// The destination of its type, if that is another.
     belongs_in: Option<String>,
     parts: i64,
@@ -79,7 +80,12 @@ impl Parent {
 
     pub fn advice(&self) -> String {
         let Self { job_id, destination, .. } = self;
-        if self.is_held() {
+        if self.is_held() && self.has_undone_part {
+            format!(
+                "It is held by a part that was undone, and so cannot be redriven. `tailcar jobs --parent {job_id:.12} --state dead` \
+                 lists its dead parts. Fix the cause, and replace each with `tailcar copy`. Or dismiss them, and it runs without them."
+            )
+        } else if self.is_held() {
             // With the reason, the redrive also takes parts that have expired or have used their only attempt.
             let reason = self.dead_reason.as_ref().map_or_default(|reason| format!(" --reason {reason}"));
             format!(

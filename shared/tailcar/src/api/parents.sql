@@ -10,6 +10,10 @@ select waiting.job_id, waiting.job_type, waiting.destination,
            as belongs_in,
        counts.parts as "parts!", counts.succeeded as "succeeded!", counts.dead as "dead!", counts.cancelled as "cancelled!",
        case when counts.counts_dead then 0 else counts.holding end + nested.holding as "holding!",
+       exists (select
+                 from tailcar_outbox.job_death
+                where parent_id = any(tailcar_outbox.tailcar_family(waiting.job_id) collate "C") and dead_reason <> 'STALE'
+                  and dismissed_at is null and is_undone) as "has_undone_part!",
        (select left(split_part(error, e'\n', 1), 500) from tailcar_outbox.tailcar_job_status(waiting.job_id)) as error,
        coalesce((select dead_reason
                    from (select dead_reason, dismissed_at, finished_at

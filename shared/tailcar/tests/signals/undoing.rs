@@ -161,6 +161,9 @@ async fn restored_parent_is_held_by_a_part_that_was_undone(db: PgPool) {
     assert_eq!([outbox.state("1").await, outbox.status("0").await], ["UNDONE", "waiting 1/2 1 1 0"]);
     assert_eq!(outbox.try_redrive("1").await, Redriven::Undone);
     outbox.assert_consistent().await;
+    outbox.succeed(&outbox.copy("1").await).await;
+    outbox.admit().await;
+    assert_eq!(outbox.state("0").await, "PENDING");
 }
 
 #[testkit::test(OwnSchema)]

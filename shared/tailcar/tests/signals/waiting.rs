@@ -187,10 +187,11 @@ async fn operators_signal_is_audited_without_its_value_and_a_preview_sends_nothi
 }
 
 #[testkit::test(OwnSchema)]
-async fn neither_a_copy_nor_the_next_job_with_the_key_has_the_signals(db: PgPool) {
+async fn copy_is_due_at_once_and_neither_it_nor_the_next_job_with_the_key_has_the_signals(db: PgPool) {
     let outbox = Outbox::new(db, &[], &["1"]).await;
+    outbox.end_step("1", wait("timeout")).await;
     outbox.signal("1", 1).await;
-    outbox.kill("1").await;
+    outbox.cancel("1").await;
     let copy = outbox.copy("1").await;
     outbox.delete("1").await;
     outbox.add(&["1"]).await;
