@@ -23,7 +23,7 @@ async fn dead_job_and_its_failure_job_link_each_other_and_a_copy_is_about_the_sa
     let listed = &read(&db, &format!("/v1/pipeline/jobs/{id}")).await["failure_jobs"];
 
     let failure_job: JobId = serde_json::from_value(listed[0]["job_id"].clone()).unwrap();
-    assert_eq!(listed, &json!([{ "job_id": failure_job, "state": "queued" }]));
+    assert_eq!(listed, &json!([{ "job_id": failure_job, "state": "queued", "is_undo": false }]));
     for (from, label, to) in [(&id, "Failure job", &failure_job), (&failure_job, "Failure job of", &id)] {
         let (_, page) = get(&db, &format!("/pipeline/jobs/{from}")).await;
         let fact =
