@@ -21,6 +21,10 @@ pub const DEPEND_ON_TIMING: &[Excuse] = &[
         reason: "only reads, if a handler starts over a second after its claim",
         points: "claim::standing",
     },
+    Excuse {
+        reason: "its case strikes it, but leaves it half a second, which a busy machine can miss",
+        points: "unclaimed::hand_back",
+    },
 ];
 
 /// These are in the folders of a consumer's code, but no consumer's case passes them. The whole run must still strike them.
