@@ -110,7 +110,7 @@ def test_library_keeps_its_public_names_and_their_parameters():
 def is_allowed(change):
     match change.kind:
         case griffe.BreakageKind.PARAMETER_CHANGED_DEFAULT:
-            return f"default of `{change.old_value.name}`" in CHANGELOG
+            return f"default of `{change.old_value.name.lstrip('_')}`" in CHANGELOG
         case griffe.BreakageKind.CLASS_REMOVED_BASE:
             return all("._" in base.canonical_path for base in change.old_value)
     # The value of an attribute is the source text that computes it.

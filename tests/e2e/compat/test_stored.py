@@ -143,6 +143,8 @@ def test_stored_database_gets_todays_definitions_and_keeps_its_rows_and_permissi
     if is_before_0_2:
         assert_converted(server, rows)
     else:
+        for turn in rows["tailcar_turn"]:
+            turn["is_irreplaceable"] = turn.pop("has_steps")
         assert snapshot.differences(rows, snapshot.rows(server), CHANGES_SINCE_0_2) == set()
     (now_allowed, possible), memberships = snapshot.permissions(server), sql.execute(server, MEMBERSHIPS)
     for role, before in allowed.items():

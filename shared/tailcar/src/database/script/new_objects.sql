@@ -110,6 +110,7 @@ for renewal in
       join pg_class on oid = known
      cross join aclexplode(relacl)
      where 'job_signal'::regclass <> all(existing) and privilege_type = 'SELECT' and grantee not in (0, outbox_owner)
+       and pg_get_userbyid(grantee) not in (select tailcar_role(component) from unnest(components) as component)
 loop
     execute renewal;
 end loop;
