@@ -2,6 +2,7 @@
 -- locked the parents. with_parent says that they are cancelled too, so that restoring them restores the parts.
 --
 -- A part's handler adds parts without any lock on its parent. So this looks again once it has locked the parts, until none is left.
+-- A look can take long enough for the new ones to add more, so from the second on a lock makes tailcar_insert_parts refuse them.
 CREATE OR REPLACE FUNCTION tailcar_cancel_open_parts(parents text[], with_parent boolean)
  RETURNS bigint
  LANGUAGE plpgsql
@@ -30,6 +31,11 @@ begin
                         order by job_id
                           for no key update);
         exit when parts = '{}';
+        if moment is not null then
+            -- The limit keeps nested parents from filling PostgreSQL's table of locks.
+            perform pg_advisory_xact_lock(hashtext('tailcar_cancel_open_parts'), hashtext(parent_id))
+               from (select distinct parent_id from job where job_id = any(parts) limit 100) as growing;
+        end if;
 
         -- A waiting parent dies by way of the outbox.
         nested := array(select job_id from job_waiting where job_id = any(parts) order by job_id for update);

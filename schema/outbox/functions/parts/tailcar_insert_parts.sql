@@ -22,7 +22,16 @@ declare
     sizes     bigint := 0;
 begin
     if parent is not null then
-        if not tailcar_is_own_parent(parent) and not tailcar_hold_parent(parent) then
+        if tailcar_is_own_parent(parent) then
+            -- tailcar_cancel_open_parts takes this lock. The rollback gives it up again, so a cancellation never waits for a handler.
+            begin
+                if not pg_try_advisory_xact_lock_shared(hashtext('tailcar_cancel_open_parts'), hashtext(parent)) then
+                    raise lock_not_available using message = 'no part can be added now, since the parts are being cancelled';
+                end if;
+                raise sqlstate 'TC000';
+            exception when sqlstate 'TC000' then
+            end;
+        elsif not tailcar_hold_parent(parent) then
             perform tailcar_reject_job(format('no part can be added to job %s: %s', left(parent, 64), case
                 when tailcar_job_state(parent) is null then 'there is no such job'
                 when not exists (select from job_parent where job_id = parent collate "C") then 'it was not enqueued with parts'

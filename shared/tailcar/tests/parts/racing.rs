@@ -219,3 +219,22 @@ async fn operator_cancels_a_busy_parent_whatever_the_default_isolation(db: PgPoo
     cancelled.unwrap();
     assert_eq!(outbox.status("0").await, "cancelled 1/2 1 0 1");
 }
+
+/// Otherwise a crawl could grow faster than the cancellation finds its new parts.
+#[testkit::test(OwnSchema)]
+async fn no_part_adds_parts_once_a_cancellation_has_found_a_new_one(db: PgPool) {
+    let outbox = family(db, &["1", "2"], "hold").await;
+    let (first, second) = (outbox.start("1").await, outbox.start("2").await);
+    let (mut handler, mut service) = (handle(&outbox.db, &first).await, outbox.db.begin().await.unwrap());
+    try_add(&mut *handler, "0", parts(&["3"])).await.unwrap();
+    try_step(&mut *handler, &first, json!({"result": 1})).await.unwrap();
+    let commit = async {
+        wait_for_waiting(&outbox.db, 1).await;
+        handler.commit().await.unwrap();
+    };
+    tokio::join!(run(&mut *service, "select tailcar_cancel_job('sync', '0')"), commit);
+
+    let refused = try_add(&mut *handle(&outbox.db, &second).await, "0", parts(&["4"])).await.unwrap_err();
+
+    assert_eq!(refused.as_database_error().unwrap().code().unwrap(), "55P03", "{refused}");
+}

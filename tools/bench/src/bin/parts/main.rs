@@ -93,7 +93,7 @@ async fn enqueue(db: &PgPool, jobs: Vec<JobRequest>) -> Duration {
 }
 
 async fn until(db: &PgPool, holds: &'static str) {
-    while sqlx::query_scalar(holds).fetch_one(db).await.unwrap() != Some(true) {
+    while sqlx::query_scalar::<_, Option<bool>>(holds).fetch_one(db).await.unwrap() != Some(true) {
         sleep(Duration::from_millis(250)).await;
     }
 }

@@ -6,7 +6,7 @@ use sqlx::PgPool;
 use tailcar::Payload;
 use tokio::time::sleep;
 
-use super::{Approval, GO, beside_worker, enqueue, until, whole};
+use super::{Approval, GO, beside_worker, enqueue, many, until};
 
 const SIGNALS: u32 = 40;
 const IDLE_SECONDS: i64 = 20;
@@ -31,19 +31,17 @@ async fn time_signals(db: &PgPool) {
     println!("a signalled job is done after {median} ms at the median, and {longest} ms at most");
 }
 
-async fn idle_beside(db: &PgPool, jobs: i64) {
-    enqueue(db, Vec::new()).await;
-    let begin_waits = r#"
-        with enqueued as materialized (select (tailcar_enqueue_job('approval')).job_id from generate_series(1, $1))
-        select count(tailcar_end_step(id, (tailcar_claim_job('approval', id, 0, '1 hour', true)).claimed_by, 'null', null, null, 'go',
-                                      timeout => 86400))
-          from enqueued as new (id)"#;
-    for batch in std::iter::repeat_n(jobs.min(1_000), usize::try_from((jobs + 999) / 1_000).unwrap()) {
-        sqlx::query(begin_waits).bind(batch).execute(db).await.unwrap();
-    }
-    beside_worker(db, until(db, "select not exists (table job_part_note)")).await;
+async fn idle_beside(db: &PgPool, jobs: u32) {
+    enqueue(db, many(jobs, || Approval {})).await;
+    // This writes what a step that waits would, in a fraction of the time.
+    let begin_waits = "
+        update outbox
+           set (status, step) = ('SLEEPING', 1),
+               (enqueued_at, next_attempt_at, send_at) = (select due, due, due from (values (now() + interval '1 day')) as wait (due));
+        insert into job_step (job_id, step, checkpoint, stepped_at, claimed_by, sleeps_in, awaits, times_out)
+        select job_id, 1, 'null', now(), gen_random_uuid(), destination, 'go', true from outbox";
+    sqlx::raw_sql(begin_waits).execute(db).await.unwrap();
     sqlx::raw_sql("vacuum analyze").execute(db).await.unwrap();
-    assert_eq!(whole(db, "select count(*) from outbox where status = 'SLEEPING'").await, jobs);
     let read = async || -> (i64, i64) {
         let totals = "select xact_commit, blks_hit + blks_read from pg_stat_database where datname = current_database()";
         sqlx::query_as(totals).fetch_one(db).await.unwrap()
