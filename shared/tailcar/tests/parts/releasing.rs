@@ -186,7 +186,8 @@ async fn poll_admission_and_status_beside_an_old_snapshot_read_no_more_after_ten
         buffers.push(testkit::outbox::buffers_in(&mut db, &["job_part_note"], read).await.unwrap().1);
     }
 
-    assert!(buffers[1] <= 2 * buffers[0] && buffers[1] < 100, "{buffers:?}");
+    // The slack is for the transactions of other tests, which a bookmark has to look behind.
+    assert!(buffers[1] <= 2 * buffers[0] + 40 && buffers[1] < 100, "{buffers:?}");
     outbox.succeed("1").await;
     assert_eq!(outbox.send().await, ["0"]);
 }

@@ -219,7 +219,7 @@ async fn parent_waits_for_a_part_that_waits_for_a_signal_and_cancels_it(db: PgPo
     outbox.assert_consistent().await;
 }
 
-#[testkit::test(OwnSchema)]
+#[testkit::test(OwnSchema, medium)]
 async fn idle_admission_reads_no_more_beside_many_waiting_jobs_than_beside_few(db: PgPool) {
     let outbox = Outbox::new(db, &[], &[]).await;
     let mut buffers = Vec::new();
@@ -233,6 +233,9 @@ async fn idle_admission_reads_no_more_beside_many_waiting_jobs_than_beside_few(d
             ))
             .await;
         outbox.admit().await;
+        // Vacuum keeps the dead rows until the older transactions of other tests have ended.
+        let now = outbox.text("select pg_current_xact_id()").await;
+        outbox.until(&format!("select pg_snapshot_xmin(pg_current_snapshot()) > '{now}'")).await;
         outbox.execute("vacuum outbox, job_step, job_part_note").await;
         let poll = async |db: &mut sqlx::PgConnection| {
             run(db, "select tailcar_admit('sync'), tailcar_due_destinations('{sync}', null)").await;
