@@ -604,7 +604,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 821283aaec50308e
+      SchemaHash: 59798fa2adc29e2e
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

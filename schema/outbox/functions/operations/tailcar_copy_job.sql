@@ -120,7 +120,8 @@ begin
         end if;
         update job
            set has_inherited_group = true
-         where job_id = copy_id collate "C" and (select has_inherited_group from job where job_id = original.job_id);
+         where job_id = copy_id collate "C" and parent is not null
+           and (select has_inherited_group from job where job_id = original.job_id);
         perform tailcar_replace_part(id, copy_id) where parent is not null;
         -- The copy does the work of a part that was cancelled with its parent, so restoring the parent must not repeat that.
         update job_death set is_cancelled_with_parent = false where job_id = original.job_id and is_cancelled_with_parent;

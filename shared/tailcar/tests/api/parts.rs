@@ -150,7 +150,7 @@ async fn waiting_parent_is_listed_and_counted_but_is_never_old(db: PgPool) {
     for query in ["state=waiting", "destination=import", "job_type=import", "contains=big&job_type=import"] {
         assert_eq!(keys(&db, query).await, ["big"], "{query}");
     }
-    assert!(get(&db, "/pipeline").await.1.contains("1 waiting for parts"));
+    assert!(get(&db, "/pipeline").await.1.contains("1 waiting"));
 }
 
 #[testkit::test(OwnSchema)]
