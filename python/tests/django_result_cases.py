@@ -253,6 +253,10 @@ class SignalsAndUndo(TestCase):
         self.assertEqual(
             [signal(each, APPROVAL, True) for each in (answered.id, answered.id, "other")], ["sent", "known", "unknown"]
         )
+        with self.assertRaisesRegex(TypeError, "pass its attribute `id`"):
+            time_out(answered)
+        with self.assertRaisesRegex(tailcar.Error, "not a key"):
+            time_out("b")
         time_out(ignored.id[:32])
 
         self.assertCountEqual([each.result for each in run_queued()], [[True, False], [None, True]])

@@ -120,6 +120,22 @@ def test_kit_stops_at_a_wait_and_goes_on_at_its_signal_also_with_crashes(outbox,
     assert outbox.rows() == ["step 0, attempt 2", "step 1, attempt 2"]
 
 
+def test_kit_asks_for_the_id_if_it_is_given_an_outcome(outbox, jobs):
+    for outcome in (jobs.run(ORDER, Work()), ORDER.enqueue(outbox.db, Work())):
+        with pytest.raises(TypeError, match=f"got {type(outcome).__name__}: pass its attribute `id`"):
+            jobs.time_out(outcome)
+        with pytest.raises(TypeError, match="pass its attribute `id`"):
+            jobs.signal(outcome, APPROVAL, Decision("ada"))
+
+
+@pytest.mark.parametrize("key", ["order:17", "f" * 32], ids=["plain", "like an id"])
+def test_kit_asks_for_the_id_if_it_is_given_a_key(jobs, key):
+    assert jobs.run(ORDER, Work(), key=key).state == "waiting"
+
+    with pytest.raises(tailcar.Error, match=f"no job has the id '{key}': .* not a key"):
+        jobs.time_out(key)
+
+
 def test_kit_wakes_a_job_that_a_later_job_signals(outbox, jobs):
     ORDER.enqueue(outbox.db, Work(), key="a")
     tailcar.JobType("approve", Work).enqueue(outbox.db, Work())

@@ -16,7 +16,7 @@ from typing import Any, TypedDict
 from ._command import find_command
 from ._enqueuing.job_type import JobType
 from ._enqueuing.request import DeadParts, JobRequest
-from ._enqueuing.status import FINISHED, JobState
+from ._enqueuing.status import FINISHED, JOB_ID, JobState
 from ._errors import Error
 from ._pipeline import Pipeline
 
@@ -161,7 +161,15 @@ def fire(first_row: Callable[[str, list[object]], Sequence[Any]], job_type: JobT
     return tick
 
 
+def require_id(job_id: object) -> str:
+    if not isinstance(job_id, str):
+        raise TypeError(f"expected a job's id, got {type(job_id).__name__}: pass its attribute `id`")
+    return job_id
+
+
 def time_out(first_row: Callable[[str, Any], Sequence[Any]], job_id: str) -> None:
+    if not JOB_ID.fullmatch(require_id(job_id)) or first_row(STATUS, [job_id])[0] is None:
+        raise Error(f"no job has the id {job_id!r}: pass the `id` that `run` or `enqueue` has returned, and not a key")
     if not first_row(TIME_OUT, [job_id]):
         raise Error(f"job {job_id} neither sleeps nor waits for a signal")
 

@@ -124,7 +124,7 @@ class Jobs:
 
     def signal(self, job_id: str, signal: Signal[T], value: T) -> Signalling:
         """Sends a signal to the job with the `id` of an outcome. `run_queued` then goes on if the job was waiting for it."""
-        return self._call(sending({"id": job_id}, signal, value))
+        return self._call(sending({"id": _kit.require_id(job_id)}, signal, value))
 
     def time_out(self, job_id: str) -> None:
         """Lets the job's sleep or wait run out, so that `run_queued` goes on without the signal."""
