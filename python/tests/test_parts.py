@@ -241,6 +241,14 @@ def test_handler_whose_parts_are_refused_is_not_retried(outbox):
     assert outbox.run(pipeline).dead_reason == "BAD_PAYLOAD"
 
 
+def test_handler_whose_part_conflicts_is_not_retried(outbox, driver):
+    PART.enqueue(outbox.db, Work("a"), key="a")
+    pipeline = driver.pipeline()
+    pipeline.transaction(tailcar.JobType("work", Work))(lambda job, db: PARENT.enqueue(db, Work(), parts=parts("a")))
+
+    assert outbox.run(pipeline).dead_reason == "JOB_CONFLICT"
+
+
 @pytest.mark.parametrize(("autocommit", "statements"), [(False, 3), (True, 1)])
 def test_many_parts_without_a_key_take_several_statements_in_a_transaction(outbox, service, monkeypatch, autocommit, statements):
     monkeypatch.setattr("tailcar._enqueuing.request.SLICE_JOBS_MAX", 3)

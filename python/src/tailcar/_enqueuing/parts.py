@@ -3,11 +3,8 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from .call import Call
 from .plan import Plan, follow, follow_async
-from .request import OUTCOMES, Enqueued, JobRequest, enqueuing, is_in_transaction, requests, slices
-
-INSERT = f"{OUTCOMES} from tailcar_outbox.tailcar_insert_parts(:parent_id, cast(cast(:jobs as text) as json)) with ordinality"
+from .request import Enqueued, JobRequest, enqueuing, is_in_transaction, requests, slices
 
 
 def add_parts(db: object, parent_id: str | None, parts: Iterable[JobRequest]) -> list[Enqueued]:
@@ -29,7 +26,7 @@ def adding(parent_id: str | None, parts: Iterable[JobRequest]) -> Plan[list[Enqu
         raise TypeError(f"parent_id must be a job's id, not {parent_id!r}: only a part has a `job.parent_id`")
     added: list[Enqueued] = []
     for some in (yield from _in_slices(requests(parts))):
-        added += yield _inserting(parent_id, some)
+        added += yield enqueuing(some, parent_id)
     return added
 
 
@@ -39,7 +36,7 @@ def enqueuing_one(job: JobRequest) -> Plan[Enqueued]:
     first, *rest = yield from _in_slices(job._parts if job._parts and job._key is None else ())
     enqueued: Enqueued = (yield enqueuing([replace(job, _parts=first) if rest else job]))[0]
     for some in rest:
-        yield _inserting(enqueued.id, some)
+        yield enqueuing(some, enqueued.id)
     return enqueued
 
 
@@ -49,11 +46,3 @@ def _in_slices(parts: Sequence[JobRequest]) -> Plan[list[Sequence[JobRequest]]]:
     if len(found) == 1 or not (yield from is_in_transaction()):
         return [parts]
     return [[parts[at] for at in positions] for positions in found]
-
-
-def _inserting(parent_id: str, parts: Sequence[JobRequest]) -> Call[list[Enqueued]]:
-    def read(row: Sequence[Sequence[str]]) -> list[Enqueued]:
-        return [Enqueued(job_id, is_new=outcome == "CREATED") for job_id, outcome in zip(row[0], row[1], strict=True)]
-
-    jobs = f"[{', '.join(part._json(is_part=True) for part in parts)}]"
-    return Call(INSERT, {"parent_id": parent_id, "jobs": jobs}, read, has_parts=True)

@@ -23,7 +23,7 @@ ONE = """select array[job_id], array[coalesce(difference, outcome)] from tailcar
 OUTCOMES = """select coalesce(array_agg(job_id order by ordinality), '{}'),
            coalesce(array_agg(coalesce(difference, outcome) order by ordinality), '{}')"""
 MANY = f"{OUTCOMES} from tailcar_outbox.tailcar_insert_jobs(cast(cast(:jobs as text) as json)) with ordinality"
-WITH_PARTS = MANY.replace("tailcar_insert_jobs(", "tailcar_insert_parts(null, ")
+WITH_PARTS = f"{OUTCOMES} from tailcar_outbox.tailcar_insert_parts(:parent_id, cast(cast(:jobs as text) as json)) with ordinality"
 LIMITS_GROUPS = """select bool_or(tailcar_outbox.tailcar_limits_groups(name) is not false)
     from json_array_elements_text(cast(cast(:destinations as text) as json)) as name"""
 TRANSACTION_ID: Call[str] = Call("select cast(pg_current_xact_id() as text)", {}, writes=False)
@@ -77,7 +77,7 @@ class JobRequest:
             "run_at": self._run_at,
         }
 
-    def _json(self, *, is_part: bool = False) -> str:
+    def _json(self, *, is_part: bool) -> str:
         fields: dict[str, object] = {
             "job_type": self._job_type,
             "destination": self._destination,
@@ -95,7 +95,7 @@ class JobRequest:
             fields |= {"size": self._size, "ignore_conflict": self._ignores_conflict}
         if self._parts is not None:
             fields["dead_parts"] = self._dead_parts
-            spliced += f'"parts": [{", ".join(part._json(is_part=True) for part in self._parts)}], '
+            spliced += f'"parts": {_as_json(self._parts, are_parts=True)}, '
         return f'{{"payload": {self._payload}, {spliced}{json.dumps(fields, ensure_ascii=False)[1:]}'
 
     def _with_parts(self) -> "list[JobRequest]":
@@ -122,6 +122,10 @@ class JobRequest:
             "TIME": "already exists for another time: call reschedule if it is still waiting, or use another key",
         }.get(outcome, f"already exists with another {outcome.lower()}: add the value that differs to its key")
         raise Conflict(f"a {self._job_type} job with key {self._key!r} {problem}, or pass ignore_conflict=True to keep it as is")
+
+
+def _as_json(jobs: Sequence[JobRequest], *, are_parts: bool) -> str:
+    return f"[{', '.join(job._json(is_part=are_parts) for job in jobs)}]"
 
 
 def _random_id() -> str:
@@ -172,18 +176,18 @@ def _enqueuing_all(jobs: Sequence[JobRequest]) -> Plan[list[Enqueued]]:
     return [jobs[at]._enqueued(job_id, outcome) for at, job_id, outcome in sorted(written)]
 
 
-def enqueuing(jobs: Sequence[JobRequest]) -> Call[list[Enqueued]]:
-    """Returns the one statement that writes `jobs`."""
+def enqueuing(jobs: Sequence[JobRequest], parent_id: str | None = None) -> Call[list[Enqueued]]:
+    """Returns the one statement that writes `jobs`. With `parent_id`, they become parts of that job."""
 
     def read(row: Sequence[Sequence[str]]) -> list[Enqueued]:
         return [job._enqueued(job_id, outcome) for job, job_id, outcome in zip(jobs, *row, strict=True)]
 
-    has_parts = any(job._parts is not None for job in jobs)
-    if len(jobs) == 1 and not has_parts and jobs[0]._group is None and jobs[0]._trace_header is None:
+    if parent_id is not None or any(job._parts is not None for job in jobs):
+        listed = _as_json(jobs, are_parts=parent_id is not None)
+        return Call(WITH_PARTS, {"parent_id": parent_id, "jobs": listed}, read, has_parts=True)
+    if len(jobs) == 1 and jobs[0]._group is None and jobs[0]._trace_header is None:
         return Call(ONE, jobs[0]._parameters(), read)
-    return Call(
-        WITH_PARTS if has_parts else MANY, {"jobs": f"[{', '.join(job._json() for job in jobs)}]"}, read, has_parts=has_parts
-    )
+    return Call(MANY, {"jobs": _as_json(jobs, are_parts=False)}, read)
 
 
 Written = tuple[int, str, str]

@@ -12,12 +12,10 @@ from typing import Literal
 
 from .._errors import (
     REFUSED,
-    UNIQUE_VIOLATION,
     Blocked,
     Busy,
     Conflict,
     GroupBusy,
-    InvalidParts,
     InvalidSchedule,
     Later,
     PayloadError,
@@ -113,8 +111,6 @@ class Failure:
                     return cls("group_busy", text, cause.after)
                 case PayloadError() | InvalidSchedule():
                     return cls("permanent", text, reason="BAD_PAYLOAD")
-                case InvalidParts():
-                    return cls("permanent", text, reason="JOB_CONFLICT" if sqlstate(cause) == UNIQUE_VIOLATION else "BAD_PAYLOAD")
                 case Conflict():
                     return cls("permanent", text, reason="JOB_CONFLICT")
                 case CutOff() if not cause.is_own_fault:
