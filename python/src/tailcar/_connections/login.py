@@ -4,7 +4,6 @@ A *login* is the server's address with the user, the password and the settings f
 login is fetched for each new connection.
 """
 
-import importlib
 import json
 import logging
 import os
@@ -188,11 +187,7 @@ def of_url(url: str) -> dict[str, str]:
 
 
 def _parse(url: str) -> dict[str, str]:
-    parse = (
-        importlib.import_module("psycopg.conninfo").conninfo_to_dict
-        if libpq().__name__ == "psycopg"
-        else libpq().extensions.parse_dsn
-    )
+    parse = libpq().conninfo.conninfo_to_dict if libpq().__name__ == "psycopg" else libpq().extensions.parse_dsn
     try:
         return dict(parse(url))
     except libpq().Error as error:

@@ -26,7 +26,7 @@ def url_of(database: Any, application_name: str = "") -> str:
     [role] = first_row(database.cursor(), "select current_setting('role')")
     info = database.connection.info
     given = info.get_parameters() if hasattr(info, "get_parameters") else info.dsn_parameters
-    login = _address_and_user(info) | {name: given.get(name) for name in PASSED} | {"application_name": application_name}
+    login = address_and_user(info) | {name: given.get(name) for name in PASSED} | {"application_name": application_name}
     # Name even the default mode. The executable reads no service file, and so refuses to guess the mode while PGSERVICE is set.
     login["sslmode"] = login["sslmode"] or "prefer"
     if role != "none":
@@ -44,7 +44,7 @@ def login_fetcher(alias: str) -> Fetch:
 
     def ask() -> dict[str, str]:
         with closing(copy.get_new_connection(copy.get_connection_params())) as raw:
-            return _address_and_user(raw.info)
+            return address_and_user(raw.info)
 
     return ask
 
@@ -71,5 +71,5 @@ def digest_of_settings(database: Any) -> str:
     return hashlib.sha256(repr(settings).encode()).hexdigest()
 
 
-def _address_and_user(info: Any) -> dict[str, str]:
+def address_and_user(info: Any) -> dict[str, str]:
     return {name: str(getattr(info, name) or "") for name in ("host", "port", "dbname", "user", "password")}

@@ -3,7 +3,7 @@
 import dataclasses
 import json
 from collections.abc import Iterator
-from typing import NamedTuple, TypeVar
+from typing import TypeVar
 
 from pydantic import BaseModel
 
@@ -11,12 +11,6 @@ from .._errors import PayloadError
 from .value import SCALARS, ValueCodec, comparable, fields_of, members
 
 P = TypeVar("P")
-
-
-class Encoded(NamedTuple):
-    text: str
-    unset_fields: str | None
-    """JSON that lists the fields that were not set in each pydantic model, by the model's path."""
 
 
 class Codec(ValueCodec[P]):
@@ -28,7 +22,8 @@ class Codec(ValueCodec[P]):
         if not (self._is_model or (isinstance(payload_class, type) and dataclasses.is_dataclass(payload_class))):
             raise TypeError(f"the payload class must be a dataclass or a pydantic model, not {payload_class!r}")
 
-    def pack(self, payload: P) -> Encoded:
+    def pack(self, payload: P) -> tuple[str, str | None]:
+        """Returns the payload's JSON, and JSON that lists the fields that were not set in each pydantic model, by its path."""
         if type(payload) is not self.declared:
             raise PayloadError(f"expected a payload of type {self._name}, got {type(payload).__name__}")
         if not (text := self._text(payload, exclude_unset=self._exclude_unset)).startswith("{"):
@@ -37,7 +32,7 @@ class Codec(ValueCodec[P]):
         if changed := [name for name in sent if comparable(sent[name]) != comparable(arrived.get(name))]:
             raise PayloadError(f"the handler would receive a different value for {', '.join(changed)}")
         unset = None if self._exclude_unset else _unset(payload)
-        return Encoded(text, json.dumps(unset) if unset else None)
+        return text, json.dumps(unset) if unset else None
 
     def unpack(self, text: str, unset_fields: str | None) -> P:
         payload = self.decode(text)

@@ -130,13 +130,18 @@ class Loop:
 
     def _cancel(self, tasks: Collection[asyncio.Future[Any]], seconds: float = CANCEL_SECONDS) -> None:
         if self._loop and tasks:
-            for task in tasks:
-                task.cancel()
-            ended = asyncio.gather(*tasks, return_exceptions=True)
+            ended = cancel_all(tasks)
             # If a task in an `asyncio.TaskGroup` has raised `KeyboardInterrupt` or `SystemExit`, cancelling the group raises it
             # again. That must not interrupt the cleanup.
             with suppress(KeyboardInterrupt, SystemExit):
                 self._loop.run_until_complete(asyncio.wait([ended], timeout=seconds))
+
+
+def cancel_all(tasks: Collection[asyncio.Future[Any]]) -> asyncio.Future[Any]:
+    """Returns a future that is done once all of the tasks have ended."""
+    for task in tasks:
+        task.cancel()
+    return asyncio.gather(*tasks, return_exceptions=True)
 
 
 class TaskCreators:

@@ -18,7 +18,7 @@ from weakref import WeakSet
 
 from .._green import Queue
 from .forks import ending_forks
-from .loop import CANCEL_SECONDS, CANCEL_TRIES, Loop
+from .loop import CANCEL_SECONDS, CANCEL_TRIES, Loop, cancel_all
 from .stop import StopSignal
 
 T = TypeVar("T")
@@ -158,7 +158,8 @@ class JobLoop(Executor):
             self._handler = None
         if handler.cancelled() or handler.exception():
             for _ in range(CANCEL_TRIES):
-                await _cancel({task for task in self.tasks if not task.done() and not self._shared.creators.outlives_jobs(task)})
+                if left := {task for task in self.tasks if not task.done() and not self._shared.creators.outlives_jobs(task)}:
+                    await asyncio.wait([cancel_all(left)], timeout=CANCEL_SECONDS)
         return handler
 
     def _end(self, _: object) -> None:
@@ -178,10 +179,3 @@ class _DefaultExecutor(ThreadPoolExecutor):
 def _record_owner(task: asyncio.Task[Any]) -> None:
     if owner := _owner.get():
         owner.tasks.add(task)
-
-
-async def _cancel(tasks: set[asyncio.Task[Any]]) -> None:
-    if tasks:
-        for task in tasks:
-            task.cancel()
-        await asyncio.wait([asyncio.gather(*tasks, return_exceptions=True)], timeout=CANCEL_SECONDS)

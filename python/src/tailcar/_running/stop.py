@@ -92,7 +92,7 @@ def stop_signal() -> StopSignal:
 
     Call this function in the handler, and pass the signal to any thread that you start. Outside a job the signal is never set.
     """
-    signal = _current.get(None) or StopSignal()
+    signal = current()
     signal._is_watched = True
     return signal
 

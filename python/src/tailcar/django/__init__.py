@@ -21,7 +21,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from .._connections.driver import Connection, Driver
 from .._connections.login import Fetch, Login
 from .._django.connection import DjangoConnection
-from .._django.login import direct_copy
+from .._django.login import address_and_user, direct_copy
 from .._django.mail_limit import MailLimit
 from .._django.orm_thread import check_asgiref, run_with_orm_in_caller
 from .._django.outages import mark_if_broken, watch_errors
@@ -165,8 +165,7 @@ class Django(Driver[BaseDatabaseWrapper]):
                 thread.submit(connections.close_all)
             return parameters.result()
         database.ensure_connection()
-        found = database.connection.info
-        return {"host": found.host, "port": str(found.port), "dbname": found.dbname, "user": found.user, "password": found.password}
+        return address_and_user(database.connection.info)
 
     def _adapt(self, settings: dict[str, Any], parameters: Mapping[str, str]) -> None:
         if self._own_options is None:
