@@ -616,7 +616,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 9637a0696bc6b9a3
+      SchemaHash: 399fd077d554c2d3
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

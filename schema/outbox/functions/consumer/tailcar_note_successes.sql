@@ -6,10 +6,10 @@ CREATE OR REPLACE FUNCTION tailcar_note_successes(parents text[], sizes bigint[]
 AS $function$
 begin
     if parents is not null then
-        perform tailcar_note_parts(parent, succeeded => count(*), size_done => sum(size)::bigint)
-           from unnest(parents, sizes) as part (parent, size)
-          where parent is not null
-          group by parent;
+        insert into job_part_note (destination, parent_id, succeeded, size_done)
+        select destination, parent, parts, sum
+          from (select parent, count(*) as parts, sum(size) from unnest(parents, sizes) as part (parent, size) group by parent) as ended
+         cross join tailcar_notes_destination(parent) as destination;
     end if;
     if kept is not null then
         insert into job_keep (job_type, ended_at, job_id)

@@ -62,16 +62,15 @@ begin
                        is null
                 offset 0) as checked
             on conflict do nothing
-        returning *
+        returning job_id, job_type, destination, job as request, (places ->> job_id)::integer as place
     ), queued as (
         insert into outbox
-        select (built).*
-          from (select tailcar_outbox_row(row(request.*)::job, run_ats[place], $5[place], max_ages[place], known, rule) as built
-                  from written as request
-                 cross join lateral (select (places ->> request.job_id)::integer offset 0) as listed (place)
-                  left join tailcar_job_type as known on known.job_type = request.job_type collate "C"
-                  left join tailcar_limit as rule on rule.destination = request.destination
-                 order by place) as new -- a group's jobs run in this order
+        select new.*
+          from (select *, clock_timestamp() as moment, nextval('tailcar_order_seq') as sequence from written order by place) as lined_up
+          left join tailcar_job_type as known on known.job_type = lined_up.job_type collate "C"
+          left join tailcar_limit as rule on rule.destination = lined_up.destination
+         cross join tailcar_outbox_row(request, moment, lined_up.sequence, run_ats[place], $5[place], max_ages[place], known, rule) as new
+         order by place -- a group's jobs run in this order
     )
     select array_agg(job_id) into created from written;
     if cardinality(created) is distinct from cardinality(job_ids) then

@@ -1,11 +1,15 @@
--- Builds the row with which the job `request` enters the outbox. The planner inlines this function. The job is due at `due_at`, or at
--- once if that is null.
+-- Builds the row with which the job `request` enters the outbox. The job is due at `due_at`, or at once if that is null.
+--
+-- This is a set of one row, and the caller reads the clock (`moment`) and draws `sequence` from tailcar_order_seq. Only so does the
+-- planner dissolve the function into the insert. Otherwise it would pack and unpack the row, which is a seventh of an enqueue.
 --
 -- For a new job, pass its type as `known` and its destination's limit as `rule`, if they are declared. A null max_attempts or max_age
 -- then comes from the type. The later arguments are for a job that returns, and keeps what it had. Its message is not sent, and it
 -- does not age, before send_from.
 CREATE OR REPLACE FUNCTION tailcar_outbox_row(
     request job,
+    moment timestamp with time zone,
+    sequence bigint,
     due_at timestamp with time zone,
     max_attempts integer,
     max_age interval,
@@ -23,17 +27,17 @@ CREATE OR REPLACE FUNCTION tailcar_outbox_row(
     step integer DEFAULT 0,
     is_sleeping boolean DEFAULT false
 )
- RETURNS outbox
+ RETURNS SETOF outbox
  LANGUAGE sql
+ STABLE
 AS $function$
-    select row(
+    select
         request.job_id, request.destination, request.job_type, request.ordering_key, request.trace_header, request.payload_bytes,
         /* is_failure_job */ request.death is not null,
         /* has_window */ request.dataset is not null,
         request.created_at,
-        /* enqueued_at */ coalesce(send_from, greatest(due_at, clock_timestamp())),
-        /* sequence */ nextval('tailcar_order_seq'),
-        redrive_generation, workflow_generation,
+        /* enqueued_at */ coalesce(send_from, greatest(due_at, moment)),
+        sequence, redrive_generation, workflow_generation,
         coalesce(max_attempts, known.max_attempts, tailcar_default_attempts()), coalesce(max_age, known.max_age),
         coalesce(awaits_max_attempts, max_attempts is null and known.job_type is null),
         coalesce(awaits_max_age, max_age is null and known.job_type is null),
@@ -42,14 +46,15 @@ AS $function$
         /* next_attempt_at */ greatest(due_at, now()),
         /* blocked_count, deferred_count */ 0, 0,
         last_ending,
-        /* last_error, unrunnable_count, unrunnable_since */ null, null, null,
+        /* last_error, unrunnable_count, unrunnable_since */ null::text, null::integer, null::timestamptz,
         -- The job that stands for an integration event has no message of its own.
         /* send_at */ case when coalesce(turn_group, tailcar_turn_group(request, rule)) is null and request.job_type <> 'tailcar-event'
                            then coalesce(send_from, greatest(due_at, now()))
                       end,
-        /* sent_at, send_failures, send_error, return_count, requeue_count, last_requeued_at */ null, 0, null, 0, 0, null,
+        /* sent_at, send_failures, send_error, return_count, requeue_count, last_requeued_at */
+        null::timestamptz, 0, null::text, 0, 0, null::timestamptz,
         send_round,
         /* is_taken, status, attempt_count, claimed_by, lease_until */
-        false, case when is_sleeping then 'SLEEPING' else 'PENDING' end, 0, null, null,
-        request.parent_id, request.part_size, is_parent, step, /* has_keep */ false)::outbox
+        false, case when is_sleeping then 'SLEEPING' else 'PENDING' end, 0, null::uuid, null::timestamptz,
+        request.parent_id, request.part_size, is_parent, step, /* has_keep */ false
 $function$;

@@ -24,12 +24,17 @@ CREATE OR REPLACE FUNCTION tailcar_write_job_as_owner(
 AS $function$
 #variable_conflict use_variable
 declare
-    moment constant timestamptz := clock_timestamp();
-    queue  constant text := coalesce(destination, tailcar_destination_of(job_type));
-    error  constant text := tailcar_job_error(job_type, payload, key, queue, max_attempts, max_age, group_name, job_id);
-    due_at timestamptz;
-    bytes  integer;
+    moment   constant timestamptz := clock_timestamp();
+    sequence constant bigint := nextval('tailcar_order_seq');
+    known    tailcar_job_type;
+    queue    text;
+    error    text;
+    due_at   timestamptz;
+    bytes    integer;
 begin
+    select * into known from tailcar_job_type as its where its.job_type = job_type collate "C";
+    queue := coalesce(destination, known.destination, job_type);
+    error := tailcar_job_error(job_type, payload, key, queue, max_attempts, max_age, group_name, job_id);
     if error is not null then
         perform tailcar_reject_job(error);
     end if;
@@ -46,14 +51,13 @@ begin
         values (job_id, job_type, queue, payload, bytes, unset_fields, left(key, 256), group_name, ordering_key, trace_header,
                 coalesce(due_at, moment), due_at - moment)
             on conflict do nothing
-        returning job.*
+        returning job as request
     )
     insert into outbox
-    select (built).*
-      from (select tailcar_outbox_row(row(written.*)::job, due_at, max_attempts, max_age, known, rule) as built
-              from written
-              left join tailcar_job_type as known on known.job_type = job_type collate "C"
-              left join tailcar_limit as rule on rule.destination = queue collate "C") as new;
+    select new.*
+      from written
+      left join tailcar_limit as rule on rule.destination = queue collate "C"
+     cross join tailcar_outbox_row(request, moment, sequence, due_at, max_attempts, max_age, known, rule) as new;
     if found then
         return 'CREATED';
     end if;

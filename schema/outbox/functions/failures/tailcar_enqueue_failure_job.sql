@@ -33,9 +33,8 @@ begin
                || case when is_undo then jsonb '{"is_undo": true}' else '{}' end
           from job
          where job_id = dead.job_id
-        returning *
+        returning job as request, clock_timestamp() as moment, nextval('tailcar_order_seq') as place
     )
-    insert into outbox
-    select (built).* from (select tailcar_outbox_row(row(written.*)::job, due_at, null, null, failure) as built from written) as new;
+    insert into outbox select new.* from written, tailcar_outbox_row(request, moment, place, due_at, null, null, failure) as new;
 end
 $function$;

@@ -50,14 +50,15 @@ begin
         delete from outbox where job_id = any(queued) returning *
     ), moved as (
         insert into outbox
-        select (built).*
-          from (select tailcar_outbox_row(row(request.*)::job, case when status <> 'RETRY' then enqueued_at end, max_attempts, max_age, null,
-                                          rule, awaits_max_attempts, awaits_max_age, redrive_generation + 1, workflow_generation,
-                                          send_round + 1, is_parent => is_parent, step => step, is_sleeping => status = 'SLEEPING') as built
-                  from former
-                 cross join lateral (select * from job where job_id = former.job_id offset 0) as request
-                  left join tailcar_limit as rule on rule.destination = request.destination
-                 order by sequence) as returning_jobs
+        select new.*
+          from (select *, clock_timestamp() as moment, nextval('tailcar_order_seq') as new_sequence from former order by sequence) as former
+         cross join lateral (select * from job where job_id = former.job_id offset 0) as request
+          left join tailcar_limit as rule on rule.destination = request.destination
+         cross join tailcar_outbox_row(row(request.*)::job, moment, new_sequence, case when status <> 'RETRY' then enqueued_at end,
+                                       max_attempts, max_age, null, rule, awaits_max_attempts, awaits_max_age, redrive_generation + 1,
+                                       workflow_generation, send_round + 1, is_parent => is_parent, step => step,
+                                       is_sleeping => status = 'SLEEPING') as new
+         order by former.sequence
         returning *
     ), turns as (
         delete from tailcar_turn where job_id = any(queued) returning *

@@ -22,26 +22,26 @@ begin
         update job set has_started = true where job_id = any(array(select job_id from dead where attempt_count + blocked_count + deferred_count > 0))
     ), revived as (
         insert into outbox
-        select (built).*
-          from (select tailcar_outbox_row(
-                           row(request.*)::job, due_at, max_attempts, max_age, null, null, awaits_max_attempts, awaits_max_age,
-                           redrive_generation + 1,
-                           -- A service such as Temporal recognises a repeated start by the workflow's id, which ends in this number. So
-                           -- the job gets a new one only if it has certainly started no workflow: the id belongs to a workflow with
-                           -- other input, or the service has refused the job's only try with it.
-                           case when dead_reason = 'WORKFLOW_CONFLICT'
-                                     or dead_reason = 'WORKFLOW_REFUSED' and attempt_count + blocked_count + deferred_count = 1
-                                        and workflow_generation = redrive_generation
-                                then redrive_generation + 1
-                                else workflow_generation
-                           end,
-                           send_round + 1, send_from, turn_group, case when last_ending = 'process' then last_ending end,
-                           is_parent => (select true from job_parent where job_id = dead.job_id) is not null,
-                           step => coalesce(last.step, 0), is_sleeping => last.sleeps_in is not null) as built
-                  from dead
-                 cross join lateral (select * from job where job_id = dead.job_id offset 0) as request
-                  left join lateral (select step, sleeps_in from job_step where job_id = dead.job_id offset 0) as last on true
-                 order by place) as returning_jobs
+        select new.*
+          from (select *, clock_timestamp() as moment, nextval('tailcar_order_seq') as new_sequence from dead order by place) as dead
+         cross join lateral (select * from job where job_id = dead.job_id offset 0) as request
+          left join lateral (select step, sleeps_in from job_step where job_id = dead.job_id offset 0) as last on true
+          left join lateral (select true as is_parent from job_parent where job_id = dead.job_id offset 0) as parent on true
+         cross join tailcar_outbox_row(
+                   row(request.*)::job, moment, new_sequence, due_at, max_attempts, max_age, null, null, awaits_max_attempts, awaits_max_age,
+                   redrive_generation + 1,
+                   -- A service such as Temporal recognises a repeated start by the workflow's id, which ends in this number. So the job
+                   -- gets a new one only if it has certainly started no workflow: the id belongs to a workflow with other input, or the
+                   -- service has refused the job's only try with it.
+                   case when dead_reason = 'WORKFLOW_CONFLICT'
+                             or dead_reason = 'WORKFLOW_REFUSED' and attempt_count + blocked_count + deferred_count = 1
+                                and workflow_generation = redrive_generation
+                        then redrive_generation + 1
+                        else workflow_generation
+                   end,
+                   send_round + 1, send_from, turn_group, case when last_ending = 'process' then last_ending end,
+                   is_parent => parent.is_parent is true, step => coalesce(last.step, 0), is_sleeping => last.sleeps_in is not null) as new
+         order by place
         returning job_id, job_type, is_parent, status
     )
     select array(select job_id from revived where is_parent), array(select job_id from revived where job_type = 'tailcar-event'),

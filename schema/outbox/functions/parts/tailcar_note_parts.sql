@@ -1,5 +1,5 @@
 -- Leaves a note with changes to the counts of a parent's parts. A note without any only makes tailcar_release_parents look at the
--- parent. The counts of a released parent are frozen, so it gets no note.
+-- parent.
 CREATE OR REPLACE FUNCTION tailcar_note_parts(
     parent text,
     parts bigint DEFAULT 0,
@@ -15,10 +15,6 @@ CREATE OR REPLACE FUNCTION tailcar_note_parts(
 AS $function$
 begin
     insert into job_part_note (destination, parent_id, parts, succeeded, dead, holding, cancelled, size, size_done)
-    select destination, parent, $2, $3, $4, $5, $6, $7, $8
-      -- The row in job_parent changes with each admission, and beside an old snapshot all its versions would be read.
-      from coalesce((select coalesce(moved_from, destination) from job_waiting where job_id = parent collate "C"),
-                    (select destination from job_parent where job_id = parent collate "C" and released_at is null)) as destination
-     where destination is not null;
+    select destination, parent, $2, $3, $4, $5, $6, $7, $8 from tailcar_notes_destination(parent) as destination;
 end
 $function$;

@@ -5,9 +5,11 @@ CREATE OR REPLACE FUNCTION tailcar_parts_of(id text)
  LANGUAGE plpgsql
  STABLE
 AS $function$
+declare
+    counts constant job_parent := tailcar_part_counts(id);
 begin
-    return (select jsonb_build_object('total', parts, 'succeeded', succeeded, 'dead', dead, 'cancelled', cancelled)
-              from tailcar_part_counts(id)
-             where job_id is not null);
+    return case when counts.job_id is not null
+                then jsonb_build_object('total', counts.parts, 'succeeded', counts.succeeded, 'dead', counts.dead, 'cancelled', counts.cancelled)
+           end;
 end
 $function$;

@@ -18,9 +18,10 @@ begin
         with stand_in as (
             insert into job (job_id, job_type, destination, payload) values (id, 'tailcar-event', queue, '{}')
                 on conflict do nothing
-            returning tailcar_outbox_row(job, null, 1, null, awaits_max_age => false) as built
+            returning job as request, clock_timestamp() as moment, nextval('tailcar_order_seq') as place
         )
-        insert into outbox select (built).* from stand_in;
+        insert into outbox
+        select new.* from stand_in, tailcar_outbox_row(request, moment, place, null, 1, null, awaits_max_age => false) as new;
         select * into its from outbox where job_id = id collate "C" for update;
     end if;
     return its;
