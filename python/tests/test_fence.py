@@ -167,6 +167,19 @@ def test_next_job_has_neither_the_role_nor_the_path_of_a_tenant(outbox, driver, 
     assert seen == 2 * ["postgres in public"]
 
 
+def test_job_that_leaves_a_role_without_privileges_succeeds_and_the_next_has_its_own(outbox, driver):
+    pipeline, seen = driver.pipeline(), []
+
+    @pipeline.transaction(WORK)
+    def handle(_, db):
+        seen.append(driver.value(db, "select current_user"))
+        driver.execute(db, "set role pg_monitor")
+
+    outbox.deliver(pipeline, outbox.add(), outbox.add())
+
+    assert (seen, outbox.value("select count(*) from tailcar_outbox.job_success")) == (2 * ["postgres"], 2)
+
+
 def test_handler_gets_the_isolation_level_that_it_asks_for_and_the_next_does_not(outbox, driver):
     pipeline, seen = driver.pipeline(), []
     strict = tailcar.JobType("strict", Work, destination="work")

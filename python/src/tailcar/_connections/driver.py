@@ -53,7 +53,7 @@ class Connection(ABC):
     """Which database this is. `prepare_lending` or `follow` sets it, if a handler has a transaction."""
     is_used_outside_jobs = False
     """Whether the service's callbacks or listeners also use this connection outside the transactions of its jobs."""
-    _baseline: Baseline
+    baseline: Baseline
     _is_behind_pooler = False
 
     def __init__(self, link: Link) -> None:
@@ -99,11 +99,12 @@ class Connection(ABC):
         if job_opening and self._is_behind_pooler:
             # The pooler chooses a server connection for this transaction, and may pass it to another client right afterwards. So
             # its state is read in the message that begins the transaction, and restored in the one that ends it.
-            self._closing = Baseline(*self.link.begin(level + READ, job_opening)).statement()
+            self.baseline = Baseline(*self.link.begin(level + READ, job_opening))
+            self._closing = self.baseline.own_role + self.baseline.statement()
         else:
             self.link.begin(level + (job_opening or "select"))
             if job_opening and not self.is_used_outside_jobs:
-                self._closing = self._baseline.statement()
+                self._closing = self.baseline.own_role + self.baseline.statement()
         try:
             yield
         except BaseException:
@@ -145,16 +146,16 @@ class Connection(ABC):
         self.default_isolation, self.identity = previous.default_isolation, previous.identity
         self._is_behind_pooler = previous._is_behind_pooler
         # A connection that is closed after its job needs no baseline of its own, and the old one has no effect on it.
-        self._baseline = previous._baseline if self.is_obsolete() else Baseline.read(self.link.cursor())
+        self.baseline = previous.baseline if self.is_obsolete() else Baseline.read(self.link.cursor())
 
     def prepare_lending(self) -> None:
         self.check_fence()
-        self.identity, self._baseline = _strays.Identity.read(self.link.cursor()), Baseline.read(self.link.cursor())
-        self._is_behind_pooler = self._baseline.is_behind_pooler(self.link.raw)
+        self.identity, self.baseline = _strays.Identity.read(self.link.cursor()), Baseline.read(self.link.cursor())
+        self._is_behind_pooler = self.baseline.is_behind_pooler(self.link.raw)
 
     def reset(self) -> bool:
         """Removes what a job has left in the session, and returns whether the next job may have this connection."""
-        return (self._was_reset and not self.is_used_outside_jobs) or self._baseline.restore(self.link.cursor())
+        return (self._was_reset and not self.is_used_outside_jobs) or self.baseline.restore(self.link.cursor())
 
     def refusing_strays(self, django: object = None) -> AbstractContextManager[None]:
         return _strays.refusing(_strays.Lent(self.identity, self.link.raw.fileno(), django))

@@ -15,7 +15,7 @@ from .._libpq import first_row
 # Identifies a server connection. Process ids repeat, also among the servers behind one pooler.
 BACKEND = "concat_ws(' ', pg_backend_pid(), inet_client_port(), extract(epoch from pg_postmaster_start_time()))"
 # The role comes last, since it may not be allowed to change the other settings, and a change of the user resets it.
-READ = f"""select {BACKEND},
+READ = f"""select {BACKEND}, format('set local role %I;', current_setting('role')),
                   quote_literal(json_object_agg(name, current_setting(name)
                                                 order by name = 'role', name = 'session_authorization')),
                   exists (select from pg_proc
@@ -35,6 +35,8 @@ class Baseline(NamedTuple):
     """The state of one server connection before a job. The fields are the columns of `READ`."""
 
     backend: str
+    own_role: str
+    """The statement that undoes a change of role until the end of the transaction."""
     settings: str
     """An SQL literal with a JSON object of names and values."""
     has_outbox: str

@@ -22,17 +22,11 @@ from .driver import Connection
 # has to run the query of each open WITH HOLD cursor, and this query always fails. The savepoint lets `_has_ended` find out whether
 # this is still the same transaction.
 OPEN = """set local tailcar.claim = '{token}'; set local idle_in_transaction_session_timeout = {idle_ms};
-          select set_config('tailcar.role', current_setting('role'), true),
-                 set_config('tailcar.path', current_setting('search_path'), true);
           declare tailcar_guard cursor with hold for select current_setting('a handler must not commit');
           savepoint tailcar_handler"""
 # This script runs after the handler, and marks the job as done. Deferred triggers run first, while the handler's role and search
-# path still apply. The role and the search path that `OPEN` has saved are then restored for the whole session, in case the handler
-# has changed them without LOCAL.
-FINISH = """set constraints all immediate;
-            close tailcar_guard; close all;
-            select pg_catalog.set_config('role', pg_catalog.current_setting('tailcar.role'), false),
-                   pg_catalog.set_config('search_path', pg_catalog.current_setting('tailcar.path'), false);
+# path still apply. That role may lack the privileges for Tailcar's own statements, so the session's first role then takes over.
+FINISH = """set constraints all immediate; close tailcar_guard; close all; {own_role}
             select tailcar_outbox.tailcar_finish_with('{job_id}', '{token}', {output})"""
 # Hexadecimal digits need no quoting, and mean the same whatever settings the handler has left behind.
 OUTPUT = "pg_catalog.convert_from(pg_catalog.decode('{}', 'hex'), 'UTF8')::pg_catalog.jsonb"
@@ -61,7 +55,7 @@ def completing(connection: Connection, isolation: Isolation | None, claim: Claim
             finish = ONLY_ATTEMPT + FINISH if claim.max_attempts == 1 else FINISH
             output = OUTPUT.format(stored.json.encode().hex()) if (stored := _attempt.output()) else "null"
             was_open = connection.link.raw.info.transaction_status != IDLE
-            connection.finish(finish.format(job_id=job_id, token=token, output=output))
+            connection.finish(finish.format(job_id=job_id, token=token, output=output, own_role=connection.baseline.own_role))
         except BaseException as error:
             # A commit that fails, as after a serialization error, ends the transaction too.
             if not (was_open and connection.link.raw.info.transaction_status == IDLE) and _has_ended(connection):

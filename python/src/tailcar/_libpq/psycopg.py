@@ -35,6 +35,8 @@ class Link:
     def begin(self, script: str, more: str = "") -> Sequence[str]:
         # Django has turned autocommit off, and expects the `begin` with which psycopg would apply its isolation level.
         results = self._run(f"{'begin' if self.raw.autocommit else self.raw._get_tx_start_command().decode()}; {script}; {more}")
+        if not more:
+            return ()
         row = next(result for result in results if result.ntuples)
         return [(row.get_value(0, column) or b"").decode(self.raw.info.encoding) for column in range(row.nfields)]
 

@@ -101,7 +101,7 @@ class SQLAlchemyConnection(Connection):
         self._check_out()
         self._call_listeners("checkin")
         if self.is_used_outside_jobs:
-            self._baseline.restore(self.link.cursor())
+            self.baseline.restore(self.link.cursor())
 
     def reset(self) -> bool:
         self._call_listeners("checkin")
