@@ -65,6 +65,15 @@ impl Network {
         self.link.trips.swap(0, Ordering::Relaxed)
     }
 
+    /// Begins to count the statements that contain `text`. Not under TLS.
+    pub fn count(&self, text: &str) {
+        *self.link.counted.lock().unwrap() = Some((text.to_owned(), 0));
+    }
+
+    pub fn counted(&self) -> usize {
+        self.link.counted.lock().unwrap().as_ref().map_or(0, |(_, count)| *count)
+    }
+
     /// Closes all connections, and each new one.
     pub fn go_down(&self) {
         self.events.send_replace(Event::Down);
@@ -121,6 +130,7 @@ impl Network {
 struct Link {
     upstream: (String, u16),
     to_lose: Mutex<Option<String>>,
+    counted: Mutex<Option<(String, usize)>>,
     to_swallow: Mutex<Option<String>>,
     trip_names: Mutex<BTreeSet<String>>,
     silent: AtomicUsize,
@@ -184,6 +194,9 @@ impl Link {
                 self.trip_names.lock().unwrap().insert(name);
             }
             for statement in executed {
+                if let Some((text, count)) = &mut *self.counted.lock().unwrap() {
+                    *count += usize::from(statement.contains(text.as_str()));
+                }
                 let chosen = self.to_lose.lock().unwrap().take_if(|text| statement.contains(text.as_str()));
                 is_losing.fetch_or(chosen.is_some(), Ordering::Relaxed);
             }

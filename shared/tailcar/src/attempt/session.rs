@@ -17,6 +17,8 @@ use sqlx::postgres::PgRow;
 use sqlx::{AssertSqlSafe, Connection, PgConnection, PgTransaction, Row};
 
 use crate::database::backend::Backend;
+use crate::database::kept_settings::KeptSettings;
+use crate::database::pool::Pools;
 use crate::database::pooled::Pooled;
 use crate::database::watchdog::{ANSWER_TIME, silence, within};
 use crate::fault::FaultPoint;
@@ -25,15 +27,6 @@ use crate::fault::FaultPoint;
 /// transaction, which is when the server received the query. A `select` inside the new transaction would fix its snapshot, and a
 /// handler may want to lock a table before that happens.
 pub(super) const NEXT_START: &str = "statement_timestamp() as next_start";
-
-/// An SQL expression for what has been set in the session so far, as a quoted JSON object. That may be Tailcar's own limits, the
-/// settings that a pooler applies for each client, or those of its connect query. Nobody would repeat them after a reset. The role
-/// comes last, since it may lack the permission to change the others.
-const KEPT_SETTINGS: &str = "
-    (select quote_literal(json_object_agg(name, current_setting(name) order by name = 'role', name = 'session_authorization'))
-       from (select name from pg_catalog.pg_settings
-              where source = 'session' and name !~ '^transaction_(isolation|read_only|deferrable)$'
-              union all values ('session_authorization'), ('role')) as kept)";
 
 const OPEN: &str = "the transaction has not ended";
 
@@ -56,6 +49,35 @@ impl Lent {
             async move { begin.await.map(|begun| *tx = Some(begun)) }.boxed()
         });
         begin.fault_point("session::acquire").await
+    }
+
+    /// Sends the statements `before`, selects the facts of the session and `columns`, and begins the job's transaction.
+    async fn begin_job(&mut self, before: &str, columns: &str, beginning: &str) -> sqlx::Result<Vec<PgRow>> {
+        let (backend, settings) = (Backend::COLUMNS, Settings::SHOW);
+        let message = format!(
+            "-- transaction::begin\n{before}select {backend}, {NEXT_START}, {columns}; {settings}; commit; {beginning}"
+        );
+        sqlx::raw_sql(AssertSqlSafe(message)).fetch_all(self.tx()).fault_point("transaction::begin").await
+    }
+
+    /// Like [`Self::begin_job`], but also returns the settings that a reset has to keep.
+    async fn begin_own_job(
+        &mut self,
+        beginning: &str,
+        kept: &KeptSettings,
+    ) -> sqlx::Result<(Vec<PgRow>, String)> {
+        let mut before = "";
+        if kept.knows_any() {
+            let rows = self.begin_job(before, "null", beginning).await?;
+            if let Some(known) = kept.of(Backend::read(first(&rows)?)?) {
+                return Ok((rows, known));
+            }
+            // The connection is new. The settings of the job's transaction must not be taken for those of the session.
+            before = "commit; begin; ";
+        }
+        let rows = self.begin_job(before, &kept.columns(), beginning).await?;
+        let read = kept.record(Backend::read(first(&rows)?)?, first(&rows)?)?;
+        Ok((rows, read))
     }
 
     fn tx(&mut self) -> &mut PgConnection {
@@ -102,26 +124,24 @@ impl Open {
     ///
     /// A short transaction comes first, which reads the identity of the server process, the role and the search path. One round
     /// trip commits that transaction and begins the job's, so both run in the same server process, even behind a pooler.
-    pub(crate) async fn begin(connection: Pooled, beginning: String, is_own: bool) -> sqlx::Result<Self> {
+    pub(crate) async fn begin(connection: Pooled, beginning: String, pools: &Pools) -> sqlx::Result<Self> {
         let mut lent = Lent::new(MutBorrow::new(connection), |_| None);
-        let (backend, settings) = (Backend::COLUMNS, Settings::SHOW);
-        let kept = if is_own { KEPT_SETTINGS } else { "null" };
-        let message = format!(
-            "-- transaction::begin\nselect {backend}, {NEXT_START}, {kept} as kept; {settings}; commit; {beginning}"
-        );
         let begin = async {
             lent.begin().await?;
-            let rows = sqlx::raw_sql(AssertSqlSafe(message))
-                .fetch_all(lent.tx())
-                .fault_point("transaction::begin")
-                .await?;
-            let (first, settings) = rows.split_first().ok_or(sqlx::Error::RowNotFound)?;
-            let settings = Settings::read(settings).ok_or(sqlx::Error::RowNotFound)?;
+            let (rows, kept) = if pools.is_own {
+                lent.begin_own_job(&beginning, &pools.kept_settings)
+                    .await
+                    .map(|(rows, kept)| (rows, Some(kept)))?
+            } else {
+                (lent.begin_job("", "null", &beginning).await?, None)
+            };
+            let first = first(&rows)?;
+            let settings = Settings::read(&rows).ok_or(sqlx::Error::RowNotFound)?;
             let own_role = format!("set local role = \"{}\";", settings.role.replace('"', "\"\""));
             // Behind a pooler, a handler that has committed by itself may have moved on to another server process. That one must not
             // get the settings of this one.
             let pid: i32 = first.try_get("pid")?;
-            let reset = first.try_get::<Option<&str>, _>("kept")?.map(|kept| {
+            let reset = kept.map(|kept| {
                 format!("{own_role} select tailcar_outbox.tailcar_reset_session({kept}) where pg_catalog.pg_backend_pid() = {pid}")
             });
             Ok((Backend::read(first)?, settings, own_role, reset, next_start(&rows)))
@@ -230,6 +250,10 @@ impl Open {
     pub(crate) fn close(self) {
         self.lent.close();
     }
+}
+
+fn first(rows: &[PgRow]) -> sqlx::Result<&PgRow> {
+    rows.first().ok_or(sqlx::Error::RowNotFound)
 }
 
 /// Reads the start time of the new transaction from the result of a query that selects [`NEXT_START`] first.

@@ -343,7 +343,7 @@ impl Transact for Connection<'_> {
             (left, None) => {
                 let acquired = timeout(left, pool::acquire(host.db())).await.map_err(|_| too_late())?;
                 let connection = acquired.map_err(Unfinished::blocked)?;
-                Open::begin(connection, transaction.beginning(), host.pools().is_own)
+                Open::begin(connection, transaction.beginning(), host.pools())
                     .await
                     .map_err(Unfinished::blocked)?
             }

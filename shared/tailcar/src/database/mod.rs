@@ -15,6 +15,7 @@ mod declarations;
 pub mod holds;
 mod index_build;
 pub mod job_types;
+pub(crate) mod kept_settings;
 pub mod limits;
 pub mod login;
 pub mod migrate;

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use sqlx::{Connection, PgConnection, PgPool, Row};
 
+use super::kept_settings::KeptSettings;
 use super::login;
 use super::pooled::Pooled;
 use super::pooler::IS_DIRECT;
@@ -202,6 +203,7 @@ pub struct Pools {
     /// Whether only Tailcar uses `main`. It then resets a session after each job, and may keep it for the next. A service's pool
     /// gets its connection back after each job instead, so that its own hooks run, and its settings stay.
     pub is_own: bool,
+    pub(crate) kept_settings: Arc<KeptSettings>,
     /// The statements that reset a session of [`Self::for_handler`] before each use, if Tailcar knows how it was set up.
     reset: Option<String>,
     others: Arc<Mutex<Vec<PgPool>>>,
@@ -209,7 +211,7 @@ pub struct Pools {
 
 impl Pools {
     pub fn of(main: PgPool) -> Self {
-        Self { main, is_own: false, reset: None, others: Arc::default() }
+        Self { main, is_own: false, kept_settings: Arc::default(), reset: None, others: Arc::default() }
     }
 
     /// Like `of`, for a pool that Tailcar has created.

@@ -120,7 +120,7 @@ impl Transact for Connection<'_> {
             if let Some(open) = self.spares.take(&transaction, self.asked_at).await {
                 return Ok(open);
             }
-            Open::begin(pool::acquire(&pools.main).await?, transaction.beginning(), pools.is_own).await
+            Open::begin(pool::acquire(&pools.main).await?, transaction.beginning(), pools).await
         };
         let open = Box::pin(begin).await.map_err(Unfinished::blocked)?;
         hold.watch((!is_shared).then_some(open.backend));
