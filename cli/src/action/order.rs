@@ -96,6 +96,9 @@ impl Order {
             return Ok(false);
         }
         self.warn_of_pause(target, &preview).await;
+        if goes_on {
+            eprintln!("The preview counts only the first {} jobs.", self.limit());
+        }
         let more = if goes_on { "\nand likewise for all remaining matching jobs" } else { "" };
         let shown = table::preview(&preview) + more;
         if self.consent.confirmation.dry_run {

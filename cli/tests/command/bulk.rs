@@ -26,6 +26,7 @@ async fn all_goes_on_after_the_first_thousand_and_only_if_asked(db: PgPool) {
 
     assert_says(tailcar(&url, cancel), 0, "add --all for the rest");
     assert_eq!(count(&db, waiting).await, 1_100);
+    assert_says(tailcar(&url, &format!("{cancel} --all --dry-run")), 0, "counts only the first 1000 jobs");
     assert_says(tailcar(&url, &format!("{cancel} --all")), 0, "1100 cancelled so far");
     assert_eq!(count(&db, waiting).await, 0);
 }

@@ -188,6 +188,15 @@ async fn waiting_parent_can_only_be_cancelled_and_comes_back_with_its_parts(db: 
 }
 
 #[testkit::test(OwnSchema)]
+async fn preview_of_a_cancellation_counts_parts_at_any_depth(db: PgPool) {
+    let nested = r#"[{"job_type": "import", "parts": [{"job_type": "row"}, {"job_type": "row"}]}, {"job_type": "row"}]"#;
+    execute(&db, &format!("select tailcar_enqueue_parent('import', key => 'big', parts => '{nested}')"))
+        .await;
+
+    assert_notes(&preview(&db, "cancel", &["big"]).await, "also cancels its 4 parts");
+}
+
+#[testkit::test(OwnSchema)]
 async fn parts_that_are_cancelled_in_one_action_with_their_parent_are_restored_with_it(db: PgPool) {
     parent(&db, "big", 9, "hold").await;
     let all = keys(&db, "").await;

@@ -199,18 +199,23 @@ impl Filter {
             r#"
             -- filter::misplaced_jobs
             select job_id as "job_id!"
-              from (select job_id, job_type, destination, sequence from tailcar_outbox.outbox where claimed_by is null
-                    union all
-                    select job_id, job_type, destination, null from tailcar_outbox.job_waiting) as unfinished
+              from (select job_id, job_type, destination, parent_id, created_at, turn_group, sequence
+                      from tailcar_outbox.outbox
+                     where claimed_by is null
+                     union all
+                    select job_id, waiting.job_type, waiting.destination, parent_id, created_at, null, null
+                      from tailcar_outbox.job_waiting as waiting
+                      join tailcar_outbox.job using (job_id)) as unfinished
               join tailcar_outbox.tailcar_job_type as known using (job_type)
-             cross join lateral (select group_name, parent_id, created_at from tailcar_outbox.job where job_id = unfinished.job_id) as job
              where unfinished.destination <> known.destination
                and ($1::text is null or unfinished.destination = $1)
                and ($2::text is null or job_type = $2)
-               and ($3::text is null or group_name = $3)
+               and ($3::text is null or (select group_name from tailcar_outbox.job where job_id = unfinished.job_id) = $3)
                and ($4::text is null or parent_id in (select unnest(tailcar_outbox.tailcar_family($4))))
                and ($5::bigint is null or created_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $5))
-             order by coalesce((select place from tailcar_outbox.tailcar_turn where job_id = unfinished.job_id), sequence)
+             -- Each action of a series reads all the remaining jobs, so most must need no look-up.
+             order by coalesce((select place from tailcar_outbox.tailcar_turn where turn_group is not null and job_id = unfinished.job_id),
+                               sequence)
              limit $6
             "#,
             self.destination,

@@ -52,7 +52,7 @@ pub(super) async fn notes(db: &PgPool, preview: &Report) -> Result<Option<String
                           select job_id
                             from unnest($1) as id
                             join tailcar_outbox.job on parent_id = any(tailcar_outbox.tailcar_family(id))
-                           where exists (table undoable)) as cancelled (id)
+                           where exists (table undoable) and job_type in (table undoable)) as cancelled (id)
                    where case when (select finished_at is null and job_type in (table undoable)
                                       from tailcar_outbox.tailcar_job_detail
                                      where job_id = id) then tailcar_outbox.tailcar_has_started(id)

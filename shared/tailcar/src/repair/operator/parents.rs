@@ -90,9 +90,10 @@ async fn about_parts(db: &PgPool, job_ids: &[&str]) -> Result<Vec<String>, Error
         r#"
         -- parents::about_parts
         select parent.job_id, exists (select from tailcar_outbox.job_waiting where job_id = parent.job_id) as "is_waiting!",
-               counts.parts - counts.succeeded - counts.dead - counts.cancelled + counts.holding as "open!"
+               (select coalesce(sum(parts - succeeded - dead - cancelled + holding), 0)::bigint
+                  from unnest(tailcar_outbox.tailcar_family(parent.job_id)) as member, tailcar_outbox.tailcar_part_counts(member) as counts
+                 where counts.released_at is null) as "open!"
           from tailcar_outbox.job_parent as parent
-         cross join tailcar_outbox.tailcar_part_counts(parent.job_id) as counts
          where parent.job_id = any($1) and parent.released_at is null
          order by 1
         "#,

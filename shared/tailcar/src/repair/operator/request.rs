@@ -205,9 +205,11 @@ fn check_payload(request: &Request) -> Result<(), BadRequest> {
         ),
     ])?;
     // The payload is parsed here, because the database's error would not say where in the JSON the mistake is.
+    let (what, hint) =
+        if is_signal { ("the signal's value", "; a string needs double quotes") } else { ("payload", "") };
     serde_json::from_str::<IgnoredAny>(text)
         .map(|_| ())
-        .map_err(|error| BadRequest(format!("payload is not valid JSON: {error}")))
+        .map_err(|error| BadRequest(format!("{what} is not valid JSON: {error}{hint}")))
 }
 
 fn rules_for_destination(request: &Request) -> [Rule; 7] {
@@ -382,6 +384,10 @@ mod tests {
             (json!({ "action": "erase" }), "unknown variant `erase`"),
             (json!({ "action": "delete", "dry_run": false }), "accept only job_ids"),
             (json!({ "action": "redrive", "payload": "{}" }), "only to copy"),
+            (
+                json!({ "action": "signal", "job_ids": ["a".repeat(64)], "signal": "approval", "payload": "yes" }),
+                "a string needs double quotes",
+            ),
             (json!({ "action": "redrive", "jobs": [] }), "unknown field `jobs`"),
             (json!({ "action": "redrive", "filter": { "age": 3 } }), "unknown field `age`"),
             (
