@@ -186,9 +186,9 @@ async fn death_waits_for_no_other_row_and_its_rollback_takes_the_failure_job_alo
 #[testkit::test(OwnSchema)]
 async fn jobs_that_expire_in_one_statement_get_one_failure_job_each(db: PgPool) {
     declare(&db).await;
-    let jobs = "select tailcar_enqueue_job('news', jsonb_build_object('n', n), max_age => '1 min') from generate_series(1, 500) as n;
-                update outbox set enqueued_at = now() - interval '1 hour'";
+    let jobs = "select tailcar_enqueue_job('news', jsonb_build_object('n', n), max_age => '1 min') from generate_series(1, 500) as n";
     execute(&db, jobs).await;
+    testkit::elapse(&db, Duration::from_hours(1)).await;
     let ids: Vec<String> = sqlx::query_scalar("select job_id from job").fetch_all(&db).await.unwrap();
     let message = |id: &String| JobRef::new(id.parse().unwrap(), 0);
     let each_twice: Vec<_> = ids.iter().chain(&ids).map(message).collect();
@@ -209,12 +209,12 @@ async fn statement_that_ends_large_jobs_without_a_claim_leaves_some_to_the_next(
     // Fifteen numbers of this length take little time to enqueue, and count as 1,965,000 bytes.
     let expired = "truncate job cascade;
                    select tailcar_enqueue_in_group('acme', 'news', jsonb_build_object('n', array_fill(1e131000, '{15}')), max_age => '1 min')
-                     from generate_series(1, 20);
-                   update outbox set enqueued_at = now() - interval '1 hour'";
+                     from generate_series(1, 20)";
     let bury = "select tailcar_bury(array_agg(job_id), array_agg(send_round), array_agg('NO_QUEUE'::text), array_agg('gone'::text))
                   from outbox where job_type = 'news'";
     for statement in ["select tailcar_admit('news')", bury] {
         execute(&db, expired).await;
+        testkit::elapse(&db, Duration::from_hours(1)).await;
 
         for failure_jobs in [18, 20] {
             execute(&db, statement).await;
