@@ -230,7 +230,7 @@ bench-schedules: ## Time a worker with 100,000 stored schedules that are due at 
 	$(TOOL) run -- cargo bench --profile dev --bench schedules
 
 .PHONY: bench-parts
-bench-parts: ## Compare parts and steps with ordinary jobs in a worker, and measure its memory as the backlog grows (Linux; ONLY="rates families signals keep")
+bench-parts: ## Compare parts and steps with ordinary jobs in a worker, and measure its memory as the backlog grows (Linux; ONLY="rates families signals keep takeover")
 	python3 -m tools.bench --parts $(ONLY)
 
 .PHONY: measure-functions

@@ -52,6 +52,7 @@ pub fn all<'a>(servers: &'a Servers, extent: Extent, passed: &Passed) -> Vec<(&'
         ("points: worker that sends", Box::pin(strike_all(servers, Source::Events, extent, passed.clone()))),
         ("worker: killed in a long job", Box::pin(long_job(servers, Source::Outbox))),
         ("worker beside a stack: killed in a long job", Box::pin(long_job(servers, Source::Sqs))),
+        ("worker: with a login from a secret", Box::pin(from_secret(servers))),
     ]
 }
 
@@ -171,6 +172,30 @@ async fn long_job(servers: &Servers, source: Source) -> Result<Finding> {
     finding.note("lease_ms", i64::try_from(lease.as_millis())?);
     finding.note("takeover_ms", i64::try_from(killed.elapsed().as_millis())?);
     drop(second);
+    world.end().await?;
+    Ok(finding)
+}
+
+/// Its sessions are ended in between, so it has to log in again.
+async fn from_secret(servers: &Servers) -> Result<Finding> {
+    let world = servers.world("secret").await?;
+    let workers = Workers::new(&world, Duration::from_secs(3));
+    let (secret, options) = (std::env::var("DATABASE_SECRET")?, world.db.connect_options());
+    let name = options.get_database().ok_or("the database has no name")?;
+    let login = |environment: Environment| {
+        environment.with("DATABASE_URL", "").with("DATABASE_SECRET_ARN", secret).with("DATABASE_NAME", name)
+    };
+    let worker = workers.start(0, login).await?;
+    let end_sessions = "select count(pg_terminate_backend(pid)) from pg_stat_activity
+                         where datname = current_database() and application_name like 'tailcar%'";
+    let mut finding = Finding::default();
+    for _ in 0..2 {
+        workers.add((0..20).map(|_| Credit {}.into())).await?;
+        workers.until_left(0, PATIENCE).await?;
+        finding.expect("had_sessions", world.count(end_sessions).await?.min(1), 1);
+    }
+    finding.expect("not_applied_once", workers.wrongly_credited().await?, 0);
+    drop(worker);
     world.end().await?;
     Ok(finding)
 }

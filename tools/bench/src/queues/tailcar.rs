@@ -194,8 +194,8 @@ impl<const HAS_KEYS: bool> Queue for Tailcar<HAS_KEYS> {
 
     async fn new(service: PgPool) -> Self {
         tailcar::migrate(&service).await.unwrap();
-        let server = pool::with_limits((*service.connect_options()).clone());
-        let options = pool::lazy(server.clone(), CONNECTIONS).options().clone();
+        let real = pool::lazy(pool::with_limits((*service.connect_options()).clone()), CONNECTIONS);
+        let (options, server) = (real.options().clone(), (*real.connect_options()).clone());
         Self { service, functions: warm(options, server).await, sent: AtomicUsize::new(0) }
     }
 

@@ -4,6 +4,7 @@
 mod families;
 mod keep;
 mod signals;
+mod takeover;
 
 use std::time::{Duration, Instant};
 
@@ -13,11 +14,13 @@ use sqlx::{PgConnection, PgPool};
 use tailcar::{Failed, Job, JobRequest, JobType, Payload, Pipeline, Signal, Step, Steps, Worker};
 use tokio::time::sleep;
 
-const ROUNDS: usize = 3;
+const ROUNDS: usize = 9;
 const JOBS: u32 = 100_000;
+/// The machine's speed drifts, so the rounds of a comparison are short.
+const CALLS: u32 = 20_000;
 /// Fewer jobs take as long if each has a transaction.
-const TRANSACTIONS: u32 = 10_000;
-const STEPS_OF_A_JOB: u32 = 200;
+const TRANSACTIONS: u32 = 2_000;
+const STEPS_OF_A_JOB: u32 = 20;
 
 macro_rules! job_types {
     ($($payload:ident = $name:literal),*) => {$(
@@ -117,29 +120,37 @@ async fn beside_worker<T>(db: &PgPool, work: impl Future<Output = T>) -> T {
     outcome
 }
 
-/// Returns how many jobs, parents and steps end each second.
-async fn rate(db: &PgPool, jobs: Vec<JobRequest>) -> i64 {
+/// Returns how many jobs, parents and steps end each second, from the first tenth of the jobs to the last. That leaves out the
+/// worker's start, and the delay of the last parent.
+async fn rate(db: &PgPool, jobs: Vec<JobRequest>) -> f64 {
     enqueue(db, jobs).await;
-    let began = whole(db, "select (extract(epoch from now()) * 1e6)::bigint").await;
     drain(db).await;
-    let ended =
-        whole(db, "select (extract(epoch from max(finished_at)) * 1e6)::bigint from job_success").await;
-    let count =
-        whole(db, "select count(*) + (select coalesce(sum(step), 0) from job_step) from job_success").await;
-    count * 1_000_000 / (ended - began)
+    let rate = "
+        select (sum(1 + coalesce(step, 0)) / extract(epoch from max(ended) - max(began)))::float8
+          from (select percentile_disc(0.1) within group (order by finished_at) as began, max(finished_at) as ended
+                  from job_success
+                 where job_type <> 'summary') as steady
+          join job_success on finished_at > began and finished_at <= ended
+          left join job_step using (job_id)";
+    sqlx::query_scalar(rate).fetch_one(db).await.unwrap()
 }
 
-/// Runs the workloads in turn, and prints each median rate beside that of the first.
+/// Runs the workloads in turn, and prints each median rate, and its share of the first workload's in the same round.
 async fn compare(db: &PgPool, workloads: [(&str, &dyn Fn() -> Vec<JobRequest>); 3]) {
-    let mut rates = [[0; ROUNDS]; 3];
-    for round in 0..ROUNDS {
-        for ((_, jobs), rates) in workloads.iter().zip(&mut rates) {
-            rates[round] = rate(db, jobs()).await;
+    let (mut rounds, mut order) = ([[0.0; 3]; ROUNDS], [1, 0, 2]);
+    for rates in &mut rounds {
+        for at in order {
+            rates[at] = rate(db, workloads[at].1()).await;
         }
+        order.reverse();
     }
-    let medians = rates.map(|mut rates| *rates.select_nth_unstable(ROUNDS / 2).1);
-    for ((name, _), median) in workloads.iter().zip(medians) {
-        println!("{name}: {median} a second, {}%", 100 * median / medians[0]);
+    for (at, (name, _)) in workloads.iter().enumerate() {
+        let [mut rates, mut shares] =
+            [rounds.map(|rates| rates[at]), rounds.map(|rates| rates[at] / rates[0])];
+        rates.sort_by(f64::total_cmp);
+        shares.sort_by(f64::total_cmp);
+        let ([lowest, .., highest], rate, share) = (shares, rates[ROUNDS / 2], shares[ROUNDS / 2]);
+        println!("{name}: {rate:.0} a second, {share:.2} ({lowest:.2} to {highest:.2})");
     }
 }
 
@@ -153,10 +164,15 @@ async fn memory_after(db: &PgPool, jobs: u32) {
     println!("a backlog of {jobs} jobs: at most {}", peak.trim());
 }
 
-/// Times a parent's status, and a part's claim and completion.
+/// Times a parent's status, a page of its parts, and a part's claim and completion.
 async fn time_with(db: &PgPool, parts: u32) {
-    const CALLS: u32 = 1_000;
-    let enqueued_in = enqueue(db, vec![parent(many(parts, || Call {}))]).await;
+    const TIMES: u32 = 1_000;
+    let enqueued_in = enqueue(db, vec![Summary {}.key("timed").parts(many(parts, || Call {}))]).await;
+    let (began, mut after, mut pages) = (Instant::now(), None, 0);
+    while let Some(last) = Summary::list_parts(db, "timed", after.as_ref()).await.unwrap().pop() {
+        (after, pages) = (Some(last.status.id), pages + 1);
+    }
+    let page = began.elapsed() / pages;
     let mut times = Vec::new();
     for call in [
         "select tailcar_job_status(job_id) from job_waiting",
@@ -164,17 +180,17 @@ async fn time_with(db: &PgPool, parts: u32) {
            from tailcar_exchange('call', '{}', '{}', 1, '1 hour', '{}', null, 0)",
     ] {
         let (began, mut connection) = (Instant::now(), db.acquire().await.unwrap());
-        for _ in 0..CALLS {
+        for _ in 0..TIMES {
             sqlx::query(call).execute(&mut *connection).await.unwrap();
         }
-        times.push(began.elapsed() / CALLS);
+        times.push(began.elapsed() / TIMES);
     }
     drain(db).await;
     let delay = "select (extract(epoch from max(finished_at) - max(finished_at) filter (where parent_id is not null)) * 1000)::bigint
                    from job_success";
     let delay = whole(db, delay).await;
     println!(
-        "{parts} parts: enqueued in {enqueued_in:.1?}, status {:.0?}, a part {:.0?}, the parent is done {delay} ms after the last",
+        "{parts} parts: enqueued in {enqueued_in:.1?}, status {:.0?}, a page {page:.0?}, a part {:.0?}, the parent is done {delay} ms after the last",
         times[0], times[1]
     );
 }
@@ -189,9 +205,9 @@ async fn measure_rates(db: &PgPool) {
     compare(
         db,
         [
-            ("ordinary jobs", &|| calls(JOBS)),
-            ("parts of one parent", &|| vec![parent(calls(JOBS))]),
-            ("ten parts in each parent", &|| (0..JOBS / 10).map(|_| parent(calls(10))).collect()),
+            ("ordinary jobs", &|| calls(CALLS)),
+            ("parts of one parent", &|| vec![parent(calls(CALLS))]),
+            ("ten parts in each parent", &|| (0..CALLS / 10).map(|_| parent(calls(10))).collect()),
         ],
     )
     .await;
@@ -227,5 +243,8 @@ async fn main() {
     }
     if is_chosen("keep") {
         keep::measure(&db).await;
+    }
+    if is_chosen("takeover") {
+        takeover::measure(&db).await;
     }
 }

@@ -1,15 +1,16 @@
 //! How soon a signal starts its job, and what waiting jobs cost an idle worker.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use sqlx::PgPool;
-use tailcar::Payload;
+use tailcar::{JobId, Payload, Signal};
 use tokio::time::sleep;
 
 use super::{Approval, GO, beside_worker, enqueue, many, until};
 
 const SIGNALS: u32 = 40;
-const IDLE_SECONDS: i64 = 20;
+/// So that each measurement includes the worker's upkeep once.
+const IDLE_SECONDS: i64 = 60;
 
 /// Each signal finds the worker idle.
 async fn time_signals(db: &PgPool) {
@@ -54,15 +55,30 @@ async fn idle_beside(db: &PgPool, jobs: u32) {
         (before, read().await)
     })
     .await;
-    let (statements, buffers) = ((after.0 - before.0) / IDLE_SECONDS, (after.1 - before.1) / IDLE_SECONDS);
+    let (statements, buffers) = (after.0 - before.0, after.1 - before.1);
     println!(
-        "beside {jobs} waiting jobs, an idle worker runs {statements} statements a second, which read {buffers} buffers"
+        "beside {jobs} waiting jobs, an idle worker runs {statements} statements a minute, which read {buffers} buffers"
     );
+}
+
+/// Sends one of the waiting jobs all the signals that it may have.
+async fn time_sending(db: &PgPool, offset: i64, bytes: usize) {
+    const NAMES: u32 = 100;
+    const NOTE: Signal<String> = Signal::new("note");
+    let job = sqlx::query_scalar("select job_id from outbox order by job_id offset $1 limit 1").bind(offset);
+    let (id, value): (JobId, _) = (job.fetch_one(db).await.unwrap(), "x".repeat(bytes));
+    let (mut connection, began) = (db.acquire().await.unwrap(), Instant::now());
+    for name in 0..NAMES {
+        let _ = tailcar::signal(&mut connection, &id, NOTE.with(name), &value).await.unwrap();
+    }
+    println!("  sending a signal of {bytes} bytes takes {:.1?}", began.elapsed() / NAMES);
 }
 
 pub async fn measure(db: &PgPool) {
     time_signals(db).await;
     for jobs in [10, 1_000_000] {
         idle_beside(db, jobs).await;
+        time_sending(db, 0, 10).await;
+        time_sending(db, 1, 65_000).await;
     }
 }
