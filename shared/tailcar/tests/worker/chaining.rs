@@ -44,23 +44,6 @@ async fn waiting_job_takes_two_round_trips_and_an_idle_worker_holds_no_transacti
 }
 
 #[testkit::test(OwnSchema, medium)]
-async fn settings_of_a_direct_connection_are_listed_only_once(db: PgPool) {
-    execute(&db, SEEN).await;
-    let network = Network::before(&db.connect_options()).await;
-    network.count("pg_settings");
-    let worker = Running::spawn(Worker::connect_with(network.options.clone(), 3, writing));
-
-    for _ in 0..12 {
-        add(&db, Call {}, 1).await;
-        until_true(&db, ALL_DONE).await;
-        until(async || text(&db, OPEN).await == "0").await;
-    }
-
-    worker.stop().await;
-    assert!((1..=3).contains(&network.counted()), "{}", network.counted());
-}
-
-#[testkit::test(OwnSchema, medium)]
 async fn transaction_begins_after_the_job_before_it_in_its_group_and_after_its_enqueue(db: PgPool) {
     execute(&db, SEEN).await;
     let worker = Running::spawn(worker(&db, 10, || writing().limit("calls", Limit::in_order())));
@@ -133,4 +116,25 @@ async fn connections_that_break_within_a_chain_lose_and_repeat_no_row(db: PgPool
         text(&db, "select count(distinct job_id) || ' of ' || count(*) from seen").await,
         "600 of 600"
     );
+}
+
+mod needs_session {
+    use super::*;
+
+    #[testkit::test(OwnSchema, medium)]
+    async fn settings_of_a_direct_connection_are_listed_only_once(db: PgPool) {
+        execute(&db, SEEN).await;
+        let network = Network::before(&db.connect_options()).await;
+        network.count("pg_settings");
+        let worker = Running::spawn(Worker::connect_with(network.options.clone(), 3, writing));
+
+        for _ in 0..12 {
+            add(&db, Call {}, 1).await;
+            until_true(&db, ALL_DONE).await;
+            until(async || text(&db, OPEN).await == "0").await;
+        }
+
+        worker.stop().await;
+        assert!((1..=3).contains(&network.counted()), "{}", network.counted());
+    }
 }
