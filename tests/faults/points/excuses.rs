@@ -188,6 +188,6 @@ pub const NOT_PASSED: &[Excuse] = &[
     },
     Excuse {
         reason: "single statements of the migrator, repeated by its next call, and a worker's look at its own",
-        points: "roles::create_logins roles::exist roles::lacking roles::prefix",
+        points: "roles::create_logins roles::grantee roles::lacking roles::prefix",
     },
 ];

@@ -63,14 +63,14 @@ pub async fn lacking(db: &PgPool, components: &[&str]) -> Result<Vec<String>, Er
     Ok(roles.fetch_all(&mut *connection).fault_point("roles::lacking").await?)
 }
 
-/// Whether the roles have been created. They are missing if the outbox's owner may not create roles, or if the database was copied
-/// and has not been migrated since.
-pub(crate) async fn exist(db: &PgPool) -> Result<bool, Error> {
-    let exist = sqlx::query_scalar!(
-        "-- roles::exist\nselect to_regrole(tailcar_outbox.tailcar_role('consumer')) is not null as \"exist!\""
+/// Returns the quoted name of the role in effect, which need not be the login's. It is `None` if Tailcar's roles cannot be granted to
+/// it: they are missing if the outbox's owner may not create roles, or if the database was copied and has not been migrated since.
+pub(crate) async fn grantee(db: &PgPool) -> Result<Option<String>, Error> {
+    let grantee = sqlx::query_scalar!(
+        "-- roles::grantee\nselect case when to_regrole(tailcar_outbox.tailcar_role('consumer')) is not null then quote_ident(current_user) end"
     );
     let mut connection = pool::acquire(db).await?;
-    Ok(exist.fetch_one(&mut *connection).fault_point("roles::exist").await?)
+    Ok(grantee.fetch_one(&mut *connection).fault_point("roles::grantee").await?)
 }
 
 /// Creates a database user for each of Tailcar's components, such as the relay, that has none yet.

@@ -193,11 +193,8 @@ async fn require_database(db: &PgPool, options: &Options, status: &Status) -> Re
     if lacking.is_empty() {
         return Ok(schema?);
     }
-    if !with_retries(db, status, async || roles::exist(db).await).await? {
-        return Err(NO_ROLES.into());
-    }
-    let user = db.connect_options().get_username().replace('"', r#""""#);
-    let grant = format!(r#"grant {} to "{user}";"#, lacking.join(", "));
+    let user = with_retries(db, status, async || roles::grantee(db).await).await?.ok_or(NO_ROLES)?;
+    let grant = format!("grant {} to {user};", lacking.join(", "));
     Err(format!("its database user lacks permissions; have the owner of the outbox run: {grant}").into())
 }
 

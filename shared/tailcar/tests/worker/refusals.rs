@@ -100,7 +100,11 @@ mod needs_session {
     #[testkit::test(OwnSchema, medium)]
     async fn user_without_permissions_is_told_the_steps_which_are_then_enough(db: PgPool) {
         let user = format!("service_{}", uuid::Uuid::new_v4().simple());
-        execute(&db, &format!("create role {user} login password 'secret'")).await;
+        let login = format!(
+            r#"create role "{user} App"; create role {user} login password 'secret' in role "{user} App";
+               alter role {user} set role "{user} App""#
+        );
+        execute(&db, &login).await;
         let service = Service::quick();
         let worker = || {
             let (pool, calls) = (pool(&db, 3), service.pipeline());

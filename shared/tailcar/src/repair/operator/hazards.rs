@@ -40,7 +40,8 @@ pub(super) async fn notes(db: &PgPool, preview: &Report) -> Result<Vec<String>, 
         if each.is_unserved || removed.contains(&name) {
             notes.push(format!(
                 "No running pipeline declares {name}, so these jobs would only wait, and in a stack they would die again. Declare \
-                 it and deploy first. A deploy can take a minute to show here."
+                 that destination and deploy first, which can take a minute to show here. If their type has another one now, \
+                 `tailcar move` takes waiting jobs there."
             ));
         }
         if each.is_ordered {

@@ -102,7 +102,7 @@ pub(super) fn notes(preview: &Report) -> Vec<String> {
     destinations.for_each(|destination| *counts.entry(destination).or_default() += 1);
     counts
         .into_iter()
-        .map(|(destination, jobs)| format!("Jobs that would move to {destination}: {jobs}."))
+        .map(|(destination, jobs)| format!("Jobs that this moves to {destination}: {jobs}."))
         .collect()
 }
 

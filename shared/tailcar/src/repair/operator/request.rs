@@ -205,8 +205,14 @@ fn check_payload(request: &Request) -> Result<(), BadRequest> {
         ),
     ])?;
     // The payload is parsed here, because the database's error would not say where in the JSON the mistake is.
-    let (what, hint) =
-        if is_signal { ("the signal's value", "; a string needs double quotes") } else { ("payload", "") };
+    let (what, hint) = if is_signal {
+        (
+            "the signal's value",
+            r#". Write it in the type that the job expects, such as true, 17 or '"text"'. It cannot be replaced"#,
+        )
+    } else {
+        ("payload", "")
+    };
     serde_json::from_str::<IgnoredAny>(text)
         .map(|_| ())
         .map_err(|error| BadRequest(format!("{what} is not valid JSON: {error}{hint}")))
@@ -386,7 +392,7 @@ mod tests {
             (json!({ "action": "redrive", "payload": "{}" }), "only to copy"),
             (
                 json!({ "action": "signal", "job_ids": ["a".repeat(64)], "signal": "approval", "payload": "yes" }),
-                "a string needs double quotes",
+                "in the type that the job expects",
             ),
             (json!({ "action": "redrive", "jobs": [] }), "unknown field `jobs`"),
             (json!({ "action": "redrive", "filter": { "age": 3 } }), "unknown field `age`"),
