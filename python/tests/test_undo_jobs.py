@@ -220,7 +220,7 @@ def test_follower_that_can_read_its_originals_payload_is_accepted(payload, reade
 
     tailcar.Pipeline().undo(original, follower)
 
-    assert isinstance(follower._codec.decode(original._codec.pack(payload).text), reader)
+    assert isinstance(follower._codec.unpack(*original._codec.pack(payload)), reader)
 
 
 def test_class_that_refers_to_a_later_one_gets_no_verdict():
