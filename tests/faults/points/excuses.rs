@@ -115,7 +115,7 @@ pub const NOT_PASSED: &[Excuse] = &[
     },
     Excuse {
         reason: "only reads, before the janitor begins",
-        points: "janitor::stored_retention keep::type_beyond",
+        points: "janitor::stored_retention",
     },
     Excuse {
         reason: "only reads, and only in a watch list",
