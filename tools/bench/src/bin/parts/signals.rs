@@ -42,6 +42,8 @@ async fn idle_beside(db: &PgPool, jobs: u32) {
         insert into job_step (job_id, step, checkpoint, stepped_at, claimed_by, sleeps_in, awaits, times_out)
         select job_id, 1, 'null', now(), gen_random_uuid(), destination, 'go', true from outbox";
     sqlx::raw_sql(begin_waits).execute(db).await.unwrap();
+    // Otherwise the worker might leave the upkeep to the one before it.
+    sqlx::raw_sql("delete from tailcar_runner").execute(db).await.unwrap();
     sqlx::raw_sql("vacuum analyze").execute(db).await.unwrap();
     let read = async || -> (i64, i64) {
         let totals = "select xact_commit, blks_hit + blks_read from pg_stat_database where datname = current_database()";
