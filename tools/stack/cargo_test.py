@@ -36,8 +36,14 @@ def main(*arguments: str) -> None:
     if has_words and not any(_matches_any(binaries, selection) for binaries in runs):
         raise Failed(f"no test matches {' '.join(selection)}")
     with servers.temporary(in_memory=True) as (now, path):
+        failure = None
         for binaries in runs:
-            run(binaries, selection, os.environ | servers.variables(now, path))
+            try:
+                run(binaries, selection, os.environ | servers.variables(now, path))
+            except Failed as failed:
+                failure = failed
+    if failure:
+        raise failure
 
 
 def run(binaries: Sequence[str], selection: Sequence[str], environment: dict[str, str]) -> None:
