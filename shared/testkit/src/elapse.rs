@@ -15,6 +15,6 @@ pub async fn elapse(db: impl PgExecutor<'_>, time: Duration) {
 /// Like [`elapse`], for a test whose server may be down.
 pub async fn try_elapse(db: impl PgExecutor<'_>, time: Duration) -> sqlx::Result<()> {
     // The statements of one string share a transaction.
-    let setting = format!("select set_config('testkit.elapsed', '{} microseconds', true);", time.as_micros());
+    let setting = format!("select set_config('testkit.elapsed', '{:.6} s', true);", time.as_secs_f64());
     sqlx::raw_sql(AssertSqlSafe(setting + include_str!("elapse.sql"))).execute(db).await.map(drop)
 }
