@@ -1,7 +1,7 @@
 -- Builds the row with which the job `request` enters the outbox. The job is due at `due_at`, or at once if that is null.
 --
--- This is a set of one row, and the caller reads the clock (`moment`) and draws `sequence` from tailcar_order_seq. Only so does the
--- planner dissolve the function into the insert. Otherwise it would pack and unpack the row, which is a seventh of an enqueue.
+-- The caller passes the clock's time as `moment`, and draws `sequence` from tailcar_order_seq. That keeps the function stable, so the
+-- planner can inline it as a set of one row. A plain row would be packed and unpacked, which costs a tenth of an enqueue.
 --
 -- For a new job, pass its type as `known` and its destination's limit as `rule`, if they are declared. A null max_attempts or max_age
 -- then comes from the type. The later arguments are for a job that returns, and keeps what it had. Its message is not sent, and it

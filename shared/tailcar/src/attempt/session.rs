@@ -72,7 +72,7 @@ impl Lent {
             if let Some(known) = kept.of(Backend::read(first(&rows)?)?) {
                 return Ok((rows, known));
             }
-            // The connection is new. The settings of the job's transaction must not be taken for those of the session.
+            // The connection is new. End the job's transaction first, or its local settings would be read as the session's.
             before = "commit; begin; ";
         }
         let rows = self.begin_job(before, &kept.columns(), beginning).await?;
@@ -129,9 +129,8 @@ impl Open {
         let begin = async {
             lent.begin().await?;
             let (rows, kept) = if pools.is_own {
-                lent.begin_own_job(&beginning, &pools.kept_settings)
-                    .await
-                    .map(|(rows, kept)| (rows, Some(kept)))?
+                let (rows, kept) = lent.begin_own_job(&beginning, &pools.kept_settings).await?;
+                (rows, Some(kept))
             } else {
                 (lent.begin_job("", "null", &beginning).await?, None)
             };

@@ -1,7 +1,7 @@
-//! What had been set in a session of Tailcar's own pool before its job, and has to be set again after each reset.
+//! The settings that a connection of Tailcar's own pool had before its job, which each reset restores.
 //!
-//! Reading that costs the server as much as several jobs. So it is read only once for each direct connection, which nobody else can
-//! change. Behind a pooler it is read whenever a connection comes from the pool.
+//! Reading them costs the server as much as several jobs. Nobody else can change a direct connection, so its settings are read only
+//! once. Behind a pooler they are read whenever a connection comes from the pool.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};

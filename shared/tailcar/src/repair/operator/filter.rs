@@ -213,7 +213,7 @@ impl Filter {
                and ($3::text is null or (select group_name from tailcar_outbox.job where job_id = unfinished.job_id) = $3)
                and ($4::text is null or parent_id in (select unnest(tailcar_outbox.tailcar_family($4))))
                and ($5::bigint is null or created_at <= (select acted_at from tailcar_outbox.operator_action where action_id = $5))
-             -- Each action of a series reads all the remaining jobs, so most must need no look-up.
+             -- With --all, each batch reads all the remaining jobs. So look up a job's turn only if it has one.
              order by coalesce((select place from tailcar_outbox.tailcar_turn where turn_group is not null and job_id = unfinished.job_id),
                                sequence)
              limit $6

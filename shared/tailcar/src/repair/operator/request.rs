@@ -208,7 +208,7 @@ fn check_payload(request: &Request) -> Result<(), BadRequest> {
     let (what, hint) = if is_signal {
         (
             "the signal's value",
-            r#". Write it in the type that the job expects, such as true, 17 or '"text"'. It cannot be replaced"#,
+            r#". Write it in the type that the job expects, such as true, 17 or '"text"'. A signal cannot be changed once it is sent"#,
         )
     } else {
         ("payload", "")
