@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import subprocess
 
 import psycopg
@@ -69,12 +70,19 @@ class Operator:
 
     def advice(self, job_id, words):
         """Waits until the advice for the job has these words, and returns it."""
+        said = []
 
-        def read():
-            return (json.loads(self.tailcar("show", job_id).stdout)["reason"] or {}).get("advice", "")
+        def has_words():
+            said.append((json.loads(self.tailcar("show", job_id).stdout)["reason"] or {}).get("advice", ""))
+            return words in said[-1]
 
-        until(lambda: words in read())
-        return read()
+        until(has_words)
+        return said[-1]
+
+    def follow(self, advice):
+        """Runs the command that the advice quotes."""
+        done = self.tailcar(*shlex.split(re.search("`tailcar (.*?)`", advice)[1]), "--yes")
+        assert done.returncode == 0, done
 
     def expect_cure(self, *job_ids):
         """Waits until exactly these jobs have had their effect, in this order, and the pipeline is healthy."""
@@ -148,17 +156,15 @@ def test_ordered_group_goes_on_once_the_job_of_a_wrong_writer_is_cancelled(opera
     operator.expect_cure(later)
 
 
-def test_jobs_of_a_removed_destination_run_once_they_are_cancelled_and_copied(operator, outbox):
+def test_jobs_of_a_removed_destination_run_once_they_are_moved(operator, outbox):
     operator.deploy()
     operator.deploy(destination="elsewhere")
     job_id = operator.enqueue()
     outbox.db.execute("update tailcar_outbox.tailcar_limit set held_until = now() where destination = 'work'")
-    operator.advice(job_id, "cancel and copy")
 
-    operator.act("cancel", job_id)
-    operator.act("copy", job_id)
+    operator.follow(operator.advice(job_id, "tailcar move"))
 
-    operator.expect_cure(outbox.value("select job_id from tailcar_outbox.job where destination = 'elsewhere'"))
+    operator.expect_cure(job_id)
 
 
 def test_grouped_jobs_of_a_removed_destination_run_in_order_once_their_type_is_back(operator, outbox):
@@ -167,7 +173,7 @@ def test_grouped_jobs_of_a_removed_destination_run_in_order_once_their_type_is_b
     operator.deploy(destination="elsewhere")
     job_ids = [operator.enqueue(group="acme") for _ in range(3)]
     outbox.db.execute("update tailcar_outbox.tailcar_limit set held_until = now() where destination = 'work'")
-    operator.advice(job_ids[0], "move the type back")
+    operator.advice(job_ids[0], "declare it again")
 
     operator.deploy(more=in_order)
 
