@@ -184,7 +184,7 @@ ALL_TESTS := compat chaos "faults POINTS_N=1" test-medium test-slow "test-slow I
 WEEKLY_TESTS := $(patsubst tests/e2e/%,"test-e2e ONLY=%",$(wildcard tests/e2e/weekly/test_*.py)) fuzz-short bench-build
 
 .PHONY: test-all
-test-all: ## Run everything that does not fit in .ci/run; takes hours (Linux; AT_ONCE=3)
+test-all: ## Run everything that does not fit in .ci/run; takes hours (Linux; STEPS_AT_ONCE=3)
 	@python3 -m tools.stack.runner --keep-going $(ALL_TESTS)
 
 .PHONY: wheels

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Literal
 
 LOGS = Path(".tailcar/logs/make")
-AT_ONCE = 3
+STEPS_AT_ONCE = 3
 """A step often waits, for a timeout or for cargo's lock, so it takes three to keep two cores busy."""
 
 GRACE_S = 30
@@ -94,9 +94,9 @@ class Make:
 class Runner:
     def __init__(self) -> None:
         self.is_stopped = False
-        at_once = os.environ.get("AT_ONCE") or str(AT_ONCE)
+        at_once = os.environ.get("STEPS_AT_ONCE") or str(STEPS_AT_ONCE)
         if not re.fullmatch(r"[1-9]\d*", at_once):
-            sys.exit(f"AT_ONCE is the number of targets that run side by side, and cannot be {at_once}")
+            sys.exit(f"STEPS_AT_ONCE is the number of targets that run side by side, and cannot be {at_once}")
         self._at_once = int(at_once)
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # as under nohup

@@ -28,7 +28,7 @@ faults:
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(PROJECT))
-    monkeypatch.delenv("AT_ONCE", raising=False)
+    monkeypatch.delenv("STEPS_AT_ONCE", raising=False)
     pages.write(tmp_path, {"Makefile": MAKEFILE})
 
 
@@ -43,7 +43,7 @@ def run(**variables):
 
 
 def test_failure_fails_the_run_but_stops_no_other_target():
-    assert run(FAULTS="false", AT_ONCE="1") == (1, ALL, ["passed", "FAILED", "passed"])
+    assert run(FAULTS="false", STEPS_AT_ONCE="1") == (1, ALL, ["passed", "FAILED", "passed"])
 
 
 def test_earlier_pass_does_not_count():
@@ -80,7 +80,7 @@ def test_table_has_the_cpu_seconds_of_grandchildren():
 
 def test_interrupted_run_fails_leaves_no_process_and_has_its_table():
     pid = Path(".tailcar/pid")
-    hanging = {"FAULTS": f"echo $$ >{pid}; exec sleep 600", "AT_ONCE": "1"}
+    hanging = {"FAULTS": f"echo $$ >{pid}; exec sleep 600", "STEPS_AT_ONCE": "1"}
     with running(COMMAND, env=os.environ | hanging) as (process, log):
         grandchild = psutil.Process(int(until(lambda: pid.exists() and pid.read_text())))
         process.terminate()
