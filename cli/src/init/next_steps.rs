@@ -22,7 +22,8 @@ For an RDS database that is not open to the whole internet, also pass its VPC (s
 
     VpcId=vpc-… SubnetIds=subnet-…,subnet-… DatabaseSecurityGroupId=sg-… VpcEndpoints=…
 
-Set VpcEndpoints to none if the subnets have a NAT gateway, or else to their route tables, as in rtb-…,rtb-….
+Set VpcEndpoints to none if the subnets have a NAT gateway, to interface if they have an endpoint for S3 only, or else to their
+route tables, as in rtb-…,rtb-….
 ";
 const FIRST_BUILD: &str = "The first build takes many minutes, and shows no progress.";
 const LONG_WORK: &str = "Work that outlasts an invocation runs in steps: see docs/jobs/long.md.";
@@ -98,7 +99,7 @@ impl NextSteps {
 Or deploy with a new Aurora cluster, which costs money even when idle and outlives the stack{aurora}
 
 AlarmEmail is the address that receives the alarms, or none. If the first deploy fails, fix the problem given in the
-failure reason, then rerun these commands."
+failure reason, run `sam delete`, wait a minute, and then rerun these commands."
         )
     }
 
@@ -108,7 +109,7 @@ failure reason, then rerun these commands."
         let (rate, per_invocation, with_django) = if self.is_python {
             let rate = format!(
                 "{serial} jobs per second. With pipeline.batch_concurrency(…, {BATCH_SIZE}) it finishes {concurrent}, if the
-handlers are thread-safe. Transactional and single-attempt jobs still run one at a time within an invocation"
+handlers are thread-safe. Transactional jobs still run one at a time within an invocation"
             );
             (rate, 1, ", or twice as many with Django")
         } else {

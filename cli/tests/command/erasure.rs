@@ -52,12 +52,15 @@ async fn erasure_finds_an_address_wherever_it_is_stored_and_leaves_it_in_no_tabl
 
     assert_eq!(found(&url, &format!("schedules {ADDRESS} --all"), "schedules", "job_type"), ["mail"]);
     assert_says(tailcar(&url, "unschedule weekly --why erasure --yes"), 2, "add --type");
+    let (_, preview) = tailcar(&url, "unschedule weekly --type mail --dry-run");
+    assert!(preview.contains("no further tick") && !preview.contains("frees a job's key"), "{preview}");
     assert_says(
         tailcar(&url, "unschedule weekly --type mail --why erasure --yes"),
         0,
         "Stored schedules among these: 1",
     );
 
+    assert_says(tailcar(&url, "delete payload --dry-run"), 0, "frees a job's key");
     let keys = found(&url, &format!("jobs --contains {ADDRESS} --all"), "jobs", "key").join(" ");
     assert_eq!(keys, "checkpoint error parent payload result signal");
     assert_says(tailcar(&url, "delete parent --dry-run"), 1, "Cancel it first");

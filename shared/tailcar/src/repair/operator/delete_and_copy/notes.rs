@@ -38,7 +38,7 @@ pub(super) fn of(report: &Report, facts: &Value, has_payload: bool) -> Vec<Strin
             vec![format!("This preview has already been confirmed. Its copy is job {id:.12}.")]
         }
         _ if report.done().is_empty() => vec![],
-        (Action::Delete, ..) => of_deletion(report.dry_run, facts),
+        (Action::Delete, ..) => of_deletion(report, facts),
         _ => of_copy(facts, has_payload),
     };
     notes.extend(advice(report));
@@ -51,7 +51,8 @@ pub(crate) fn advice(report: &Report) -> Vec<String> {
     advice.map(|(_, advice)| advice.to_owned()).collect()
 }
 
-fn of_deletion(is_preview: bool, facts: &Value) -> Vec<String> {
+fn of_deletion(report: &Report, facts: &Value) -> Vec<String> {
+    let is_preview = report.dry_run;
     let effect = "Deleting is permanent. It frees a job's key or an event's id, so the same work can be enqueued or published \
                   again. A job's failure jobs are included, since they have its payload. Artifacts, logs and the audit log are kept.";
     let count = |name| facts[name].as_u64().filter(|count| *count > 0);
@@ -70,7 +71,9 @@ fn of_deletion(is_preview: bool, facts: &Value) -> Vec<String> {
             "This {verb} the ordered group {group} of {destination}: its later jobs run without the dead one."
         ))
     });
-    is_preview.then(|| effect.to_owned()).into_iter().chain(parts).chain(schedules).chain(groups).collect()
+    let has_only_schedules = facts["schedules"] == report.done().len();
+    let effect = (is_preview && !has_only_schedules).then(|| effect.to_owned());
+    effect.into_iter().chain(parts).chain(schedules).chain(groups).collect()
 }
 
 fn of_copy(facts: &Value, has_payload: bool) -> Vec<String> {
