@@ -21,7 +21,7 @@ def is_first(call):
         return db.execute("select count(*) from effect where job_id = %s", [call]).fetchone() == (1,)
 
 
-def index(document_id):
+def index(document_id, _key):
     is_first(f"index {document_id}")
 
 
@@ -29,7 +29,7 @@ def mail(kind, _id, _key):
     is_first(kind)
 
 
-def upload(upload_id):
+def upload(upload_id, _key):
     if upload_id == 1:
         raise tailcar.Permanent("REFUSED")
 

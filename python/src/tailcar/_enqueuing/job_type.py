@@ -50,8 +50,8 @@ class JobType(Generic[P, R, C]):
 
     `payload` is a dataclass or a pydantic model. Types with the same `destination`, which is the name by default, share a queue, a
     consumer and its pauses. A failing job is retried for at least `retry_for`, a day by default, unless `max_attempts` is given,
-    and is dead once it is older than `max_age`. With `exclude_unset`, the fields of a pydantic model that were not set arrive
-    unset.
+    and is dead once it is older than `max_age`. With `exclude_unset`, the fields of a pydantic model that were not set are not
+    stored, so they get the defaults of the handler's release.
 
     `result` is the type of what the handler returns, and `checkpoint` that of what it passes to `Continue`. Each is any type that
     pydantic can write as JSON.
@@ -192,7 +192,7 @@ class JobType(Generic[P, R, C]):
         )
 
     def cancel(self, db: object, key: str) -> Cancellation:
-        """Cancels the job with `key`, and its parts. If it is running, its handler goes on, but its rows cannot commit."""
+        """Cancels the job with `key`, and its parts. If it is running, its rows cannot commit, and a worker stops it."""
         return Call[Cancellation](CANCEL, self._keyed(key)).run(db)
 
     async def cancel_async(self, db: object, key: str) -> Cancellation:

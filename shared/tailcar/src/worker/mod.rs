@@ -105,9 +105,10 @@ const GIVE_BACK_TIME: Duration = Duration::from_secs(5);
 /// # impl Payload for Welcome { const TYPE: JobType = JobType::new("welcome"); }
 /// # #[derive(Clone)]
 /// # struct Mailer;
-/// # impl Mailer { async fn send(&self, _: i64) -> std::io::Result<()> { Ok(()) } }
+/// # impl Mailer { async fn send(&self, _: i64, _: &str) -> std::io::Result<()> { Ok(()) } }
 /// # async fn run(mailer: Mailer, shutdown: std::future::Ready<()>) -> Result<(), tailcar::Failed> {
-/// let jobs = move || Pipeline::new().external(async move |job: Job<Welcome>| mailer.send(job.payload.user_id).await);
+/// let welcome = async move |job: Job<Welcome>| mailer.send(job.payload.user_id, &job.idempotency_key()).await;
+/// let jobs = move || Pipeline::new().external(welcome);
 /// let worker = tokio::spawn(Worker::connect(10, jobs).await?.run_until(shutdown));
 /// // Serve requests until the same signal. Then:
 /// worker.await??;
