@@ -616,7 +616,7 @@ Resources:
       # CloudFormation invokes the migrator when one of the following changes.
       # >>> reasons to migrate
       # `make prepare` writes the hash.
-      SchemaHash: 6be79993e2126efd
+      SchemaHash: 3873870dceb1fe75
       Config: !Ref ConfigUri
       # <<<
       Database: # the migrator reads the name from here

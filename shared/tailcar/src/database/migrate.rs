@@ -1,14 +1,19 @@
 //! Brings the database's schema up to date for this release. Migrations only go forward, and each is applied once.
 //!
 //! One transaction applies the pending migrations and installs the functions and triggers, so that no session ever sees new tables
-//! with old functions. Only the indexes of existing tables are built afterwards, without blocking writers.
+//! with old functions. The indexes of large tables are built outside it, without blocking writers. A build waits for every older
+//! transaction, so it comes first if it can: the installed release then keeps running jobs meanwhile.
 //!
 //! A migration that was edited after it was applied is refused, because databases would otherwise differ from each other. A schema
 //! of a later revision is left as it is.
 
+use std::pin::pin;
+use std::time::Duration;
+
 use sqlx::migrate::{MigrateError, Migration};
 use sqlx::pool::PoolConnection;
 use sqlx::{PgConnection, PgPool, Postgres};
+use tokio::time::timeout;
 
 pub use super::own_migrations::migrate_own;
 use super::release::{CHECKSUMS_FROM, MIGRATOR, REVISION};
@@ -25,6 +30,8 @@ const UNDEFINED_DATABASE: &str = "3D000";
 /// The SQLSTATE when the database's encoding lacks a character.
 const UNTRANSLATABLE: &str = "22P05";
 const USE_UTF8: &str = "use a database that was created with `encoding 'UTF8' template template0`";
+/// How long an index build may take before the migrator says why.
+const SILENT_BUILD: Duration = Duration::from_secs(10);
 pub(super) const MIGRATE_DIRECTLY: &str =
     "migrate once over a direct connection, or through a pooler in session mode";
 
@@ -48,7 +55,7 @@ pub struct Migrated {
 /// start. It also restores lost roles, permissions, indexes and sequences.
 ///
 /// Tables and functions change in a single transaction, as the outbox's owner, whose role the user must have. Indexes are built
-/// afterwards. Both work through a pooler in transaction mode, but an upgrade that builds an index needs two of its server
+/// outside it. Both work through a pooler in transaction mode, but an upgrade that builds an index needs two of its server
 /// connections, and is otherwise refused before any change.
 ///
 /// # Errors
@@ -102,6 +109,8 @@ struct Pending {
     revision: bool,
     /// The migrations that build an index concurrently.
     builds: Vec<&'static Migration>,
+    /// Those of the builds that precede all steps, and so fit the tables as they are.
+    early_builds: Vec<&'static Migration>,
 }
 
 impl Pending {
@@ -109,15 +118,19 @@ impl Pending {
         let all: Vec<_> = MIGRATOR.iter().collect();
         let Some(schema) = find_outbox(&mut session.connection).await? else {
             // New tables are empty and invisible to others, so their indexes need no concurrent build.
-            return Ok(Self { steps: all, revision: true, builds: Vec::new() });
+            return Ok(Self { steps: all, revision: true, ..Self::default() });
         };
         let installed = installed_revision(&mut session.connection).await?;
         if installed.as_ref().is_some_and(|installed| installed.number > REVISION.number) {
             return Ok(Self::default());
         }
         let migrations = session.pending(all, &format!("{schema}._sqlx_migrations"), CHECKSUMS_FROM).await?;
+        // An outbox without a revision may still have to move to the schema that the builds name.
+        let early_builds =
+            migrations.iter().copied().take_while(|each| each.no_tx && installed.is_some()).collect();
         let (builds, steps): (_, Vec<_>) = migrations.into_iter().partition(|migration| migration.no_tx);
-        Ok(Self { revision: !steps.is_empty() || installed.as_ref() != Some(&REVISION), steps, builds })
+        let revision = !steps.is_empty() || installed.as_ref() != Some(&REVISION);
+        Ok(Self { steps, revision, builds, early_builds })
     }
 }
 
@@ -127,23 +140,25 @@ async fn bring_up_to_date(
     mut script: Script,
 ) -> Result<Migrated, MigrateError> {
     let mut pending = Pending::read(session).await.map_err(explain_denial)?;
-    let mut builder = None;
+    let (mut builder, mut applied) = (None, Vec::new());
     if let Some(&build) = pending.builds.first() {
         if !session.try_exclusive(db).await? {
             builder =
                 Some(pooler::second_connection(db).await.ok_or_else(|| needs_second_connection(build))?);
         }
+        applied =
+            build_indexes(session, builder.as_mut(), pending.early_builds).await.map_err(explain_denial)?;
         // Another migrator may have run while the lock was released.
         pending = Pending::read(session).await?;
     }
-    let mut applied: Vec<String> = pending.steps.iter().copied().map(name).collect();
+    applied.extend(pending.steps.iter().copied().map(name));
     if pending.revision {
         script = script.upgrade(&pending.steps);
         applied.push(revision_name(REVISION.number));
     }
     session.run(script.renew()).await?;
     session.commit().await?;
-    applied.extend(build_indexes(session, builder, pending.builds).await?);
+    applied.extend(build_indexes(session, builder.as_mut(), pending.builds).await?);
     if pending.revision {
         // Each script first drops what the last upgrade has made obsolete.
         session.run(Script::new()).await?;
@@ -161,11 +176,11 @@ async fn bring_up_to_date(
     Ok(Migrated { applied, writer_role, warnings })
 }
 
-/// Replaces a "permission denied" error with advice. PostgreSQL's own message names only the table `_sqlx_migrations`, which the
+/// Replaces a "permission denied" error with advice. PostgreSQL's own message may name only the table `_sqlx_migrations`, which the
 /// user would take for the service's own table of that name instead of Tailcar's.
 fn explain_denial(error: MigrateError) -> MigrateError {
     match error {
-        MigrateError::Execute(error) if is_denied(&error) => MigrateError::Source(
+        MigrateError::Execute(error) | MigrateError::ExecuteMigration(error, _) if is_denied(&error) => MigrateError::Source(
             "the outbox belongs to another database user: migrate as that user, which also prints the grant that writers \
              need".into(),
         ),
@@ -217,24 +232,29 @@ async fn foreign_objects_warning(connection: &mut PgConnection) -> sqlx::Result<
 /// that this migrator has applied.
 async fn build_indexes(
     session: &mut Session,
-    mut builder: Option<PgConnection>,
+    mut builder: Option<&mut PgConnection>,
     builds: Vec<&Migration>,
 ) -> Result<Vec<String>, MigrateError> {
     let mut applied = Vec::new();
     // Each transaction reads the record again, because behind a pooler another migrator may have run since the last one.
     while let Some(&migration) = session.pending(builds.clone(), RECORD, CHECKSUMS_FROM).await?.first() {
-        if let Some(builder) = &mut builder {
-            if !session
-                .try_build_index(builder, migration)
-                .await
-                .map_err(|error| explain_pooled_build(&error))?
-            {
-                continue;
-            }
+        let mut build = pin!(async {
+            let Some(builder) = &mut builder else {
+                return session.apply(migration, RECORD).await.map(|()| true);
+            };
+            session.try_build_index(builder, migration).await.map_err(explain_pooled_build)
+        });
+        let is_built = if let Ok(outcome) = timeout(SILENT_BUILD, &mut build).await {
+            outcome?
         } else {
-            session.apply(migration, RECORD).await?;
-        }
-        applied.push(name(migration));
+            tracing::warn!(
+                "still building the index of migration {}, which blocks no writer. It waits for all older transactions in the \
+                 database: `select current_locker_pid from pg_stat_progress_create_index` names one",
+                name(migration)
+            );
+            build.await?
+        };
+        applied.extend(is_built.then(|| name(migration)));
     }
     Ok(applied)
 }
@@ -253,7 +273,10 @@ async fn repair_indexes(session: &mut Session, db: &PgPool) -> sqlx::Result<Opti
 }
 
 /// The migrator cannot lift the timeouts of a pooler, or those of a session that it shares.
-fn explain_pooled_build(error: &MigrateError) -> MigrateError {
+fn explain_pooled_build(error: MigrateError) -> MigrateError {
+    if matches!(&error, MigrateError::ExecuteMigration(error, _) if is_denied(error)) {
+        return error;
+    }
     let advice =
         format!("failed to build an index through the pooler: try again, or {MIGRATE_DIRECTLY} ({error})");
     MigrateError::Source(advice.into())

@@ -60,7 +60,7 @@ pub async fn require(db: &PgPool) -> Result<(), Error> {
         let there = number.map_or("the schema of 0.1".to_owned(), revision_name);
         return Err(Error::SchemaTooOld { needed: revision_name(REVISION.number), there });
     }
-    // Indexes are built after the revision is installed. A later release may have dropped one of ours.
+    // Some indexes are built after the revision is installed. A later release may have dropped one of ours.
     let is_missing =
         |migration: &&Migration| applied.iter().all(|(version, _)| *version != migration.version);
     if let Some(needed) = MIGRATOR.iter().find(is_missing).filter(|_| number == Some(REVISION.number)) {

@@ -6,7 +6,7 @@ use tailcar::database::migrate::migrate_own;
 use tailcar::database::pool;
 use tailcar::lambda::telemetry::Chain;
 use tailcar::migrate;
-use testkit::releases::{FIRST, restore};
+use testkit::releases::{FIRST, WITH_PARTS, restore};
 use tokio::task::JoinHandle;
 
 use crate::database::fixtures::{execute, session, texts};
@@ -56,6 +56,29 @@ async fn build_outwaits_a_long_transaction_beside_writers_and_a_second_migrator(
     assert_eq!(first.await.unwrap().unwrap()[0], "0013 job key index");
     assert_eq!(second.await.unwrap().unwrap(), [""; 0]);
     assert_eq!(texts(&db, INVALID).await, [""; 0]);
+}
+
+/// The last release's workers stop with the upgrade's transaction, and the new ones start only when the migrator has returned.
+#[testkit::test(Empty)]
+async fn report_delays_an_upgrade_only_while_the_last_release_is_still_installed(db: PgPool) {
+    let revision = "select tailcar_outbox.tailcar_revision() ->> 'number'";
+    let report = async || db.begin_with("begin isolation level repeatable read; select 1").await.unwrap();
+    restore(&db, WITH_PARTS).await;
+    let (installed, first_report) = (texts(&db, revision).await, report().await);
+    // Keeps the upgrade's transaction from beginning, but not the build from ending.
+    let gate =
+        db.begin_with("begin; lock table tailcar_outbox.tailcar_limit in access share mode").await.unwrap();
+    let upgrade = migrator(&db, "first");
+
+    session(&db, BUILD_WAITS).await;
+    assert_eq!(texts(&db, revision).await, installed);
+    first_report.commit().await.unwrap();
+    session(&db, "wait_event = 'relation'").await;
+    let _second_report = report().await;
+    gate.commit().await.unwrap();
+
+    upgrade.await.unwrap().unwrap();
+    tailcar::database::migrate::require(&db).await.unwrap();
 }
 
 #[testkit::test(OwnSchema)]
@@ -200,10 +223,10 @@ async fn upgrade_and_build_outlast_the_timeouts_of_the_database(db: PgPool) {
     let (writer, rival, migrator) = (busy_database(&db).await, hold_script().await, hurried(&timeouts));
 
     let migrated = tokio::spawn(async move { migrate(&migrator).await });
-    session(&db, script_waits).await;
-    rival.commit().await.unwrap();
     session(&db, BUILD_WAITS).await;
     writer.commit().await.unwrap();
+    session(&db, script_waits).await;
+    rival.commit().await.unwrap();
     assert_eq!(migrated.await.unwrap().unwrap().applied[0], "0013 job key index");
 
     // No statement can lift its own statement_timeout.

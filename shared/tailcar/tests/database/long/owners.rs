@@ -88,3 +88,14 @@ async fn writer_that_would_have_to_upgrade_is_told_who_owns_the_outbox() {
 
     assert!(error.contains("belongs to another database user: migrate as owner"), "{error}");
 }
+
+#[tokio::test]
+async fn writer_that_would_have_to_build_an_index_is_told_that_the_outbox_has_another_owner() {
+    let server = Server::start().await;
+    restore(&server.owner, testkit::releases::WITH_PARTS).await;
+    execute(&server.superuser, "create role shop login in role tailcar_tailcar_writer").await;
+
+    let error = format!("{:?}", migrate(&server.login("shop")).await.unwrap_err());
+
+    assert!(error.contains("belongs to another database user"), "{error}");
+}

@@ -5,6 +5,8 @@ alter table tailcar_stored_schedule
     add column utc_offset bigint,
     add column zone_rules text collate "C" not null default '';
 
+create index tailcar_stored_schedule_by_rules on tailcar_stored_schedule (zone_rules) where zone <> 'UTC' and failed_at is null;
+
 -- A worker holds no job that it has not claimed, so nothing hides a job but its lease.
 -- A branch with a condition of its own would keep the planner from merging the two indexes in order.
 create or replace view tailcar_messages as
