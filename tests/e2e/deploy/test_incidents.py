@@ -19,7 +19,12 @@ HAS_WAITED = "update tailcar_outbox.outbox set enqueued_at = enqueued_at - inter
 # The example's handlers neither snooze nor crash, so these statements do what such a consumer would.
 CLAIM = "select from tailcar_outbox.job, tailcar_outbox.tailcar_claim_job('receipts', job.job_id, 0, '1 min', true)"
 SNOOZE = "select from tailcar_outbox.outbox, tailcar_outbox.tailcar_fail(job_id, claimed_by, 'later', 'quiet hours', '8 hours')"
-IN_ORDER = "update tailcar_outbox.tailcar_limit set concurrency = 1, in_order = true where destination = 'receipts'"
+# Without the trigger, the reconciler's next run would restore the example's own limit.
+IN_ORDER = """
+    create function in_order() returns trigger language plpgsql
+        as $$ begin new.concurrency := 1; new.in_order := true; return new; end $$;
+    create trigger in_order before update on tailcar_outbox.tailcar_limit for each row execute function in_order();
+    update tailcar_outbox.tailcar_limit set in_order = true where destination = 'receipts'"""
 RECEIPTS_OF_ONE_ACCOUNT = """
     select tailcar_outbox.tailcar_enqueue_in_group('account-7', 'receipt', '{"order_id": "A-1"}') from generate_series(1, 3)"""
 FLOOD = """
@@ -131,6 +136,7 @@ def test_stack_is_healthy_beside_a_snooze_and_names_a_crashing_job_and_a_blocked
     assert job_id[:12] in problems(stack)["crashing"]
 
     stack.rows(f"delete from tailcar_outbox.job; {MAIL_IS_DOWN}; {IN_ORDER}")
+    stack.do("reconciler")
     stack.rows(RECEIPTS_OF_ONE_ACCOUNT)
     failures = "select count(*) from tailcar_outbox.job_failure"
     stack.until("the first has failed", lambda: stack.do("relay") and stack.count(failures) > 0)
