@@ -123,7 +123,7 @@ impl Database {
         // Without a cache, sqlx gives its prepared statements no names. Named ones would stay in the server process of a pooler
         // that does not track them.
         self.pool().set_connect_options((*self.pool().connect_options()).clone().statement_cache_capacity(0));
-        // Show at once that the migrator waits for another. Its other warnings are printed at the end.
+        // Show at once that the migrator waits for another, or for an index. Its other warnings are printed at the end.
         let waits = Targets::new().with_target("tailcar::database::session", Level::WARN);
         let lines = tracing_subscriber::fmt().with_writer(std::io::stderr).without_time().with_target(false);
         lines.with_level(false).finish().with(waits).try_init()?;

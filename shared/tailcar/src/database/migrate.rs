@@ -7,13 +7,9 @@
 //! A migration that was edited after it was applied is refused, because databases would otherwise differ from each other. A schema
 //! of a later revision is left as it is.
 
-use std::pin::pin;
-use std::time::Duration;
-
 use sqlx::migrate::{MigrateError, Migration};
 use sqlx::pool::PoolConnection;
 use sqlx::{PgConnection, PgPool, Postgres};
-use tokio::time::timeout;
 
 pub use super::own_migrations::migrate_own;
 use super::release::{CHECKSUMS_FROM, MIGRATOR, REVISION};
@@ -30,8 +26,6 @@ const UNDEFINED_DATABASE: &str = "3D000";
 /// The SQLSTATE when the database's encoding lacks a character.
 const UNTRANSLATABLE: &str = "22P05";
 const USE_UTF8: &str = "use a database that was created with `encoding 'UTF8' template template0`";
-/// How long an index build may take before the migrator says why.
-const SILENT_BUILD: Duration = Duration::from_secs(10);
 pub(super) const MIGRATE_DIRECTLY: &str =
     "migrate once over a direct connection, or through a pooler in session mode";
 
@@ -238,23 +232,14 @@ async fn build_indexes(
     let mut applied = Vec::new();
     // Each transaction reads the record again, because behind a pooler another migrator may have run since the last one.
     while let Some(&migration) = session.pending(builds.clone(), RECORD, CHECKSUMS_FROM).await?.first() {
-        let mut build = pin!(async {
-            let Some(builder) = &mut builder else {
-                return session.apply(migration, RECORD).await.map(|()| true);
-            };
-            session.try_build_index(builder, migration).await.map_err(explain_pooled_build)
-        });
-        let is_built = if let Ok(outcome) = timeout(SILENT_BUILD, &mut build).await {
-            outcome?
+        if let Some(builder) = &mut builder {
+            if !session.try_build_index(builder, migration).await.map_err(explain_pooled_build)? {
+                continue;
+            }
         } else {
-            tracing::warn!(
-                "still building the index of migration {}, which blocks no writer. It waits for all older transactions in the \
-                 database: `select current_locker_pid from pg_stat_progress_create_index` names one",
-                name(migration)
-            );
-            build.await?
-        };
-        applied.extend(is_built.then(|| name(migration)));
+            session.apply(migration, RECORD).await?;
+        }
+        applied.push(name(migration));
     }
     Ok(applied)
 }

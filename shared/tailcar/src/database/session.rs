@@ -5,6 +5,7 @@
 //! proved its server process to be its own also keeps them between transactions, which a user's migration outside a transaction
 //! needs.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use crc::{CRC_32_ISO_HDLC, Crc};
@@ -18,6 +19,7 @@ use super::index_build::IndexBuild;
 use super::pooler;
 use super::release::MIGRATOR;
 use super::script::Script;
+use super::version::name;
 use crate::job::error::is_locked;
 
 /// The table that lists the outbox's applied migrations.
@@ -26,6 +28,8 @@ const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const BUILD_POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The migrator says that it waits only after this many polls, because instances that start together always wait for a moment.
 const SILENT_POLLS: u32 = 5;
+/// How long an index build may take before the migrator says what it may be waiting for.
+const SILENT_BUILD: Duration = Duration::from_secs(3);
 /// Limits how long a migration waits for a lock on a table, because the service's writes to that table queue up behind it in the
 /// meantime.
 const LIMIT_LOCK_WAITS: &str = "set lock_timeout = '5s'";
@@ -189,8 +193,10 @@ impl Session {
         self.execute("commit").await?;
         if let Some(build) = self.prepare_for(migration).await? {
             build.discard(&mut self.connection).await?;
+            report_if_slow(migration, self.connection.apply(record, migration)).await?;
+        } else {
+            self.connection.apply(record, migration).await?;
         }
-        self.connection.apply(record, migration).await?;
         self.execute(LIMIT_LOCK_WAITS).await?;
         Ok(self.begin().await?)
     }
@@ -216,7 +222,7 @@ impl Session {
             }
             earlier.discard(builder).await?;
         }
-        let built = sqlx::raw_sql(migration.sql.clone()).execute(builder).await;
+        let built = report_if_slow(migration, sqlx::raw_sql(migration.sql.clone()).execute(builder)).await;
         built.map_err(|error| MigrateError::ExecuteMigration(error, migration.version))?;
         self.connection.skip(RECORD, migration).await?;
         self.commit().await?;
@@ -276,6 +282,19 @@ impl Session {
     async fn execute(&mut self, statement: &'static str) -> sqlx::Result<()> {
         sqlx::raw_sql(statement).execute(&mut self.connection).await.map(drop)
     }
+}
+
+async fn report_if_slow<T>(migration: &Migration, build: impl Future<Output = T>) -> T {
+    let mut build = pin!(build);
+    if let Ok(outcome) = tokio::time::timeout(SILENT_BUILD, &mut build).await {
+        return outcome;
+    }
+    tracing::warn!(
+        "still building the index of migration {}, which blocks no writer. If it waits for an older transaction, \
+         `select current_locker_pid from pg_stat_progress_create_index` names that process",
+        name(migration)
+    );
+    build.await
 }
 
 fn drops_index_concurrently(migration: &Migration) -> bool {
