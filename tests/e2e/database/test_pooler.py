@@ -24,7 +24,7 @@ POOLINGS = {"default": "", "lenient": LENIENT, "rotating": "server_round_robin =
 # pgbouncer itself sets `application_name` for each client. A name with a dot appears as soon as its library is loaded.
 STATE = """select name || ' = ' || setting from pg_settings where name <> 'application_name' and name not like '%.%'
            union all select 'role = ' || current_user
-           union all select 'lock ' || objid from pg_locks where locktype = 'advisory'
+           union all select 'lock ' || objid from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()
            union all select 'statement ' || name from pg_prepared_statements where name not like 'PGBOUNCER%'"""
 VERSIONS = """select version from tailcar_outbox._sqlx_migrations where description ~ 'index' and version not in (3, 38, 39)
               union all select 0 from pg_proc where proname = 'tailcar_revision' order by 1"""
@@ -178,6 +178,19 @@ class TestPooler:
 
         with self.unchanged_sessions():
             assert "applied 0062" in self.succeed("tailcar", "migrate")
+
+    def test_build_says_how_to_find_the_report_that_it_waits_for_and_leaves_the_last_release_installed(self):
+        self.uninstall()
+        stored.restore(Release("d93f44a0"), "imports", self.site.server)
+        installed = self.site.rows(revision := "select tailcar_outbox.tailcar_revision()")
+
+        with self.unchanged_sessions(), sql.session(self.site.server, DATABASE) as report:
+            [[process]] = report.run("begin isolation level repeatable read; select pg_backend_pid()")
+            with self.site.start("tailcar", "migrate") as log:
+                advice = until(lambda: re.search("still building .* `(.*)`", log.read_text()))
+                assert (self.site.rows(advice[1]), self.site.rows(revision)) == ([[process]], installed)
+                report.run("commit")
+                until(lambda: "is up to date" in log.read_text())
 
     def test_second_migrator_says_that_it_waits_and_finishes_once_the_first_is_killed(self):
         self.restore("ledger")
