@@ -24,7 +24,7 @@ body = "tailcar_outbox.tailcar_message(1, job_type, job_id, redrive_generation)"
 release = "select tailcar_outbox.tailcar_admit(destination) from tailcar_outbox.job_waiting"
 release += "; select tailcar_outbox.tailcar_admit(destination) from tailcar_outbox.job_part_note where is_signal"
 # A group that has just been served asks for another look shortly.
-parked = "(select distinct destination from tailcar_outbox.outbox where is_parked) as parked, tailcar_outbox.tailcar_admit(destination)"
+parked = "(select distinct destination from tailcar_outbox.outbox where is_parked) p, tailcar_outbox.tailcar_admit(destination)"
 release += f"; select pg_sleep_for(wait) from {parked} where wait < '200 ms'; select from {parked}"
 read = lambda: db.execute(f"{due}; {release}") and sorted(db.execute(f"{send} returning destination, sequence, job_id, {body}"))
 while (rows := read()) or os.environ.get("STAYS"):
