@@ -192,7 +192,10 @@ class JobType(Generic[P, R, C]):
         )
 
     def cancel(self, db: object, key: str) -> Cancellation:
-        """Cancels the job with `key`, and its parts. If it is running, its rows cannot commit, and a worker stops it."""
+        """Cancels the job with `key`, and its parts. If it is running, its rows cannot commit.
+
+        A worker stops the handler. On Lambda the handler goes on.
+        """
         return Call[Cancellation](CANCEL, self._keyed(key)).run(db)
 
     async def cancel_async(self, db: object, key: str) -> Cancellation:
